@@ -50,7 +50,7 @@ snapshot-retain: 24
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.
 #heartbeat-interval: 100
-#election-timeout: 500
+#election-timeout: 1000
 
 # Remove a member that has been unreachable for this long. By default, members are never removed.
 #dead-server-after: 72h

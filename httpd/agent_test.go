@@ -313,7 +313,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 	})
 }
 
-// A member may need longer than node.HealthCheckTimeout to respond, for example if it is far from the leader.
+// A member may need longer than the second of a health check to respond, for example if it is far from the leader.
 func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, func(s *Server) {
@@ -321,7 +321,7 @@ func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 			s.http.Handler = func(ctx *fasthttp.RequestCtx) {
 				if string(ctx.Path()) == "/health" {
 					select {
-					case <-time.After(node.HealthCheckTimeout * 3 / 2):
+					case <-time.After(time.Second * 3 / 2):
 					case <-t.Context().Done(): // the agent's next probe must not delay the shutdown
 					}
 				}

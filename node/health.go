@@ -6,25 +6,22 @@ import (
 	"time"
 
 	"holdfast/node/health"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 )
-
-// HealthCheckTimeout limits the quorum read of a health or readiness check. It is the same as in etcd. A member allows
-// two election timeouts if that is longer.
-const HealthCheckTimeout = time.Second
 
 // busyRetryInterval is the pause between the attempts of quorumRead.
 const busyRetryInterval = 10 * time.Millisecond
 
 // quorumRead performs a linearizable read that does not wait for an election. Like a client, it retries while a queue is
 // full, because a load balancer that dropped a busy member would only overload the others.
-func (m *Member) quorumRead() error {
-	ctx, cancel := context.WithTimeout(context.Background(), max(HealthCheckTimeout, 2*m.ElectionTimeout()))
+func (m *Member) quorumRead(ctx context.Context) (View, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.replica.Assessment().Timeouts.HealthCheck)
 	defer cancel()
 	for {
-		_, err := m.replica.Linearizable(ctx)
+		view, err := m.replica.Linearizable(ctx)
 		if !errors.Is(err, ErrBusy) || !wait.Sleep(ctx, busyRetryInterval) {
-			return err
+			return view, err
 		}
 	}
 }
@@ -53,29 +50,39 @@ func (n *Node) Warnings() (list []string) {
 	return list
 }
 
-// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster that
-// serves requests. It may be called in any state. See HealthCheckTimeout for the limit on the read.
+// CheckReady returns nil if this node is a member that is ready (see [timing.Assessment.CheckReady]), or a client agent of a
+// cluster that serves requests. It may be called in any state.
 func (n *Node) CheckReady() error {
-	report := n.Health()
-	m := n.Member()
-	switch {
-	case !report.Serves():
-		return errors.New(report.Message())
-	case n.State() == ClientAgent:
-		return nil
-	case m == nil:
-		return ErrNotReady
+	if m := n.Member(); m != nil {
+		return m.replica.Assess().CheckReady(prober{Member: m})
 	}
-	if err := m.quorumRead(); err != nil { // reads can fail on this member even if the cluster is healthy
+	if err := n.checkCluster(); err != nil || n.State() == ClientAgent {
 		return err
 	}
-	return m.replica.Health().CheckVoter(&report)
+	return ErrNotReady
+}
+
+func (n *Node) checkCluster() error {
+	if report := n.Health(); !report.Serves() {
+		return errors.New(report.Message())
+	}
+	return nil
+}
+
+// prober implements [timing.Prober].
+type prober struct{ *Member }
+
+func (p prober) CheckCluster() error { return p.node.checkCluster() }
+
+func (p prober) CheckRead() error {
+	_, err := p.quorumRead(context.Background())
+	return err
 }
 
 // CheckReadable is like CheckReady, but also accepts a member that was added as a learner.
 func (n *Node) CheckReadable() error {
 	err := n.CheckReady()
-	if errors.Is(err, health.ErrLearner) && n.Member().IsLearner() {
+	if errors.Is(err, timing.ErrLearner) && n.Member().IsLearner() {
 		return nil
 	}
 	return err

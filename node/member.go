@@ -25,7 +25,7 @@ type (
 	Status       = replica.Status  // a member's view of itself and its leader
 	View         = replica.View    // an immutable state of the store
 	Peer         = members.Peer    // a member in the Raft configuration
-	Contact      = members.Contact // the leader's last exchange with a member
+	Contact      = replica.Contact // the leader's last exchange with a member
 	ClusterEvent = members.Event   // an election, a membership change, a restore or an outage
 )
 
@@ -99,13 +99,11 @@ func (m *Member) propose(ctx context.Context, c Caller, command kernel.Command) 
 // Linearizable returns a state that includes every write that completed before the call. It checks no permissions.
 func (m *Member) Linearizable(ctx context.Context) (View, error) { return m.replica.Linearizable(ctx) }
 
-// Sync tries for two election timeouts to apply every write that completed before the call. It returns the applied
+// Sync tries for an election timeout to apply every write that completed before the call. It returns the applied
 // index, or 0 if it did not reach a quorum. It is meant for reads that should be current, but must also work without a
 // quorum.
 func (m *Member) Sync(ctx context.Context) kernel.LogIndex {
-	ctx, cancel := context.WithTimeout(ctx, 2*m.ElectionTimeout())
-	defer cancel()
-	view, err := m.replica.Linearizable(ctx)
+	view, err := m.quorumRead(ctx)
 	if err != nil {
 		return 0
 	}
@@ -155,11 +153,12 @@ func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
 func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth() }
 
-// CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see HealthCheckTimeout.
+// CheckQuorumRead returns nil if the member can serve a linearizable read within a second, as in etcd, or within an
+// election timeout if that is longer.
 func (m *Member) CheckQuorumRead() error {
-	err := m.quorumRead()
-	if errors.Is(err, ErrNotReady) && m.WaitReady(HealthCheckTimeout) {
-		err = m.quorumRead()
+	_, err := m.quorumRead(context.Background())
+	if errors.Is(err, ErrNotReady) && m.WaitReady(m.replica.Assessment().Timeouts.HealthCheck) {
+		_, err = m.quorumRead(context.Background())
 	}
 	return err
 }
@@ -215,10 +214,17 @@ func (m *Member) Ready() bool { return m.replica.Ready() }
 // Leader returns the ID of the leader, or 0 if it is unknown, and the current Raft term.
 func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }
 
-// Leaderless reports whether the member knows no leader, and has had no contact with one for an election timeout. That
-// is how long a follower in etcd keeps a leader that has exited. Here the election starts immediately, while the old
-// leader's clients are reconnecting, so an unknown leader alone is no reason to reject them.
-func (m *Member) Leaderless() bool { return m.replica.Leaderless() }
+// Leaderless reports whether the member has had no leader for an election timeout. That is how long a follower in etcd keeps
+// a leader that has exited. Here the election starts immediately, while the old leader's clients are reconnecting, so an
+// unknown leader alone is no reason to reject them.
+func (m *Member) Leaderless() bool { return m.replica.Assessment().Leaderless }
+
+// InOutage reports whether the member has had no leader for three election timeouts.
+func (m *Member) InOutage() bool { return m.replica.Assessment().Outage }
+
+// WithEarlyRejection marks the requests of a client that tries another member after an error. On a member that has been
+// unable to serve for three election timeouts, they fail after about a second instead of [Node.RequestTimeout].
+func WithEarlyRejection(ctx context.Context) context.Context { return replica.WithEarlyRejection(ctx) }
 
 // ElectionTimeout returns the current election timeout, which grows while members are slow.
 func (m *Member) ElectionTimeout() time.Duration { return m.replica.Roster().ElectionTimeout() }

@@ -110,7 +110,7 @@ func (m *Member) authorizeRead(listing *Listing, c Caller, q Query) error {
 }
 
 // catchUp tries to apply all committed entries, and reports whether it has succeeded.
-func (m *Member) catchUp() bool { return m.quorumRead() == nil }
+func (m *Member) catchUp() bool { return m.Sync(context.Background()) != 0 }
 
 // confirmDenial keeps a lagging member from denying a permission that was just granted. It returns nil if the caller must be
 // authorized again, ErrNotReady if the checked permissions may be arbitrarily old, and otherwise the denial.

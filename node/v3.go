@@ -331,8 +331,8 @@ func (v *V3) client() fair.Client {
 	return clientOf(v.caller, v.permissions.access.Enabled, v.identity.Name())
 }
 
-// AwaitReady waits for the member to catch up after startup, for at most [Node.RequestTimeout], and less if requests
-// have been waiting for a while. If it does not catch up, operations return ErrNotReady. It does not wait if the member
+// AwaitReady waits for the member to catch up after startup, for at most [Node.RequestTimeout]; see also
+// [WithEarlyRejection]. If it does not catch up, operations return ErrNotReady. It does not wait if the member
 // is leaving, removed or stopped.
 func (m *Member) AwaitReady(ctx context.Context) {
 	if !m.replica.CatchingUp() && !m.clusterMember.SettingsPending() {

@@ -70,8 +70,8 @@ func (v *V3) Campaign(
 		switch {
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
-		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout):
-			// Retry immediately: both errors follow a wait.
+		case errors.Is(cause, ErrNoLeader):
+			// The candidate could not be withdrawn either. Retry immediately, because the error follows a wait.
 			err = nil
 		case err == nil:
 			if !result.Succeeded {

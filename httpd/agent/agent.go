@@ -31,7 +31,7 @@ const (
 
 // proxyTimeout limits how long the agent looks for a member that accepts a request. It is slightly longer than the time
 // after which a leaderless member responds with an error.
-const proxyTimeout = 7 * time.Second
+const proxyTimeout = 8 * time.Second
 
 // errClearText means that a request arrived over TLS, but no member serves TLS.
 var errClearText = errors.New("no member is available: the request was not processed: " +

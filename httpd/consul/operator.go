@@ -162,14 +162,14 @@ func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Re
 	nodes := h.node.Nodes()
 	servers := []serverHealth{}
 	allHealthy := true
-	responsiveVoters := 0
+	healthyVoters := 0
 	for _, peer := range view.Servers {
 		info := findNode(nodes, peer.ID)
 		contact := view.Contacts[peer.ID]
 		isVoter := slices.Contains(view.Voters, peer)
-		allHealthy = allHealthy && contact.Responsive
-		if contact.Responsive && isVoter {
-			responsiveVoters++
+		allHealthy = allHealthy && contact.Healthy
+		if contact.Healthy && isVoter {
+			healthyVoters++
 		}
 		servers = append(servers, serverHealth{
 			ID:          formatID(peer.ID),
@@ -181,13 +181,13 @@ func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Re
 			LastContact: contact.Since.String(),
 			LastTerm:    contact.Term,
 			LastIndex:   contact.Index,
-			Healthy:     contact.Responsive,
+			Healthy:     contact.Healthy,
 			Voter:       isVoter,
 			StableSince: view.LeaderSince.UTC(),
 		})
 	}
 	quorum := len(view.Voters)/2 + 1
-	tolerance := max(responsiveVoters-quorum, 0)
+	tolerance := max(healthyVoters-quorum, 0)
 	sendJSON(ctx, map[string]any{"Healthy": allHealthy, "FailureTolerance": tolerance, "Servers": servers})
 	if !allHealthy {
 		ctx.SetStatusCode(fasthttp.StatusTooManyRequests)

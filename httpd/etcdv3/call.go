@@ -289,13 +289,11 @@ func (c *call) awaitEnd(ctx context.Context) error {
 		ticks = ticker.C
 	}
 
-	leaderless := 0 // consecutive election timeouts without a leader
-	for leaderless < leaderlessTimeouts {
+	for {
 		select {
 		case <-ticks:
-			leaderless++
-			if leader, _ := c.member.Leader(); leader != 0 {
-				leaderless = 0
+			if c.member.InOutage() {
+				return node.ErrNoLeader
 			}
 		case <-ctx.Done():
 			return ctx.Err()
@@ -305,5 +303,4 @@ func (c *call) awaitEnd(ctx context.Context) error {
 			return node.ErrStopped
 		}
 	}
-	return node.ErrNoLeader
 }

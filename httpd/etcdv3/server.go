@@ -40,9 +40,6 @@ const (
 	readBufferBytes = 8 << 10
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
 	workers = 128
-	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in
-	// etcd.
-	leaderlessTimeouts = 3
 )
 
 // Config configures the API. The zero value selects the defaults.
@@ -155,7 +152,7 @@ func metadataBytes(header metadata.MD) (bytes int) {
 
 // serveGRPC serves every call that arrives over HTTP/2.
 func (s *server) serveGRPC(_ any, stream grpc.ServerStream) error {
-	ctx := stream.Context()
+	ctx := node.WithEarlyRejection(stream.Context())
 	name, _ := grpc.Method(ctx)
 	from, _ := peer.FromContext(ctx)
 	c := &call{server: s, method: methodsByName()[name], stream: stream, ctx: ctx, conn: httpd.CallConnAt(from.LocalAddr)}

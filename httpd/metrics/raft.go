@@ -23,7 +23,7 @@ var raftFamilies = []family{
 		name:    "holdfast_ready",
 		help:    "1 if this member is ready to serve clients, otherwise 0.",
 		kind:    prometheus.GaugeValue,
-		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Ready)) },
+		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Ready && s.member.NotReady == nil)) },
 	},
 	{
 		name:    "holdfast_diverged",

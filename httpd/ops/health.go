@@ -23,7 +23,7 @@ type check struct {
 var liveness = []check{{name: "serializable_read", passes: isLive, failure: "the member is stopping"}}
 
 // readiness returns the checks of /readyz. They run in this order, so that the promotion of a learner cannot slip
-// between non_learner and linearizable_read, which also verifies that the other voters have received the promotion.
+// between non_learner and linearizable_read, which applies all other conditions of [node.Node.CheckReady].
 func (h handler) readiness() []check {
 	return []check{
 		{name: "data_corruption", passes: isConsistent, failure: "alarm activated: CORRUPT"},

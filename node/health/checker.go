@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
 	"holdfast/transport/peer"
@@ -20,11 +20,8 @@ import (
 type LocalMember interface {
 	// Ready reports whether the member serves clients.
 	Ready() bool
-	// Stalled reports whether the member's disk has stopped responding.
-	Stalled() bool
-	// StuckFor returns how long the member has been a leader that cannot commit, or 0 if no request has failed yet
-	// because of that.
-	StuckFor() time.Duration
+	// Assess returns the member's assessment of itself and, on the leader, of the other members.
+	Assess() *timing.Assessment
 	// LinkProblem returns why there is no working link to another member, or nil.
 	LinkProblem(members.Peer) error
 	// ClockSkew describes how another member's wall clock differs from this member's, or returns "" if they agree.
@@ -59,9 +56,8 @@ type Checker struct {
 	auditor *Auditor
 	journal *members.Journal
 
-	cached, fresh  Cache
-	warnings       warningReports
-	voteReplicated atomic.Bool // see CheckVoter
+	cached, fresh Cache
+	warnings      warningReports
 }
 
 // NewChecker returns a checker whose queries are canceled when ctx is done.
@@ -113,7 +109,7 @@ func (c *Checker) buildReport(fresh bool) Report {
 	leader := c.roster.Leader()
 	ready := c.local.Ready()
 	switch {
-	case c.local.Stalled():
+	case c.local.Assess().DiskStalled:
 		report = Report{Members: c.Members()}
 		report.add(Unhealthy, "this member (%s) is waiting for its disk", c.name)
 		c.addWarnings(&report)
@@ -204,18 +200,17 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 		unconfirmed = c.confirmMembers()
 	}
 	report := Report{
-		Members:    c.Members(),
-		Confirmed:  fresh && len(unconfirmed) == 0,
-		Replicated: c.roster.Raft().CommitIndex(),
+		Members:   c.Members(),
+		Confirmed: fresh && len(unconfirmed) == 0,
 	}
 	for _, cause := range unconfirmed {
 		report.add(Degraded, "%s", cause)
 	}
-	if stuck := c.local.StuckFor(); stuck > 0 {
+	assessment := c.local.Assess()
+	if stuck := assessment.StuckFor; stuck > 0 {
 		report.add(Unhealthy, "the leader (%s) has not been able to commit a write for %s", c.name, formatDuration(stuck))
 	}
-	leaderSince := c.local.LeaderChanged()
-	committed := report.Replicated
+	committed := c.roster.Raft().CommitIndex()
 	for i := range report.Members {
 		member := &report.Members[i]
 		member.Leader = member.ID == c.roster.Self.ID
@@ -231,15 +226,13 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 				LastContact: time.Since(progress.Heard),
 			}
 		}
-		// Measure from the last leader change, because earlier progress is unknown.
-		unresponsive := time.Since(wait.Later(progress.Heard, leaderSince))
-		lag := time.Since(wait.Later(progress.CaughtUp, leaderSince))
-		cause := member.updateState(unresponsive, lag, c.roster.ElectionTimeout())
+		state, isConfigured := assessment.Peers[member.ID]
+		cause := member.updateState(state)
+		if !isConfigured && assessment.Peers != nil { // the leader does not replicate to it
+			member.State = MemberFailed
+		}
 		if cause != "" && member.Voter {
 			report.add(Degraded, "%s", cause)
-		}
-		if member.Voter && member.State == MemberAlive {
-			report.Replicated = min(report.Replicated, max(progress.Match, 1)) // 0 would mean "not reported"
 		}
 	}
 	c.addWarnings(&report)

@@ -1,37 +1,11 @@
 package health
 
 import (
-	"errors"
 	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 )
-
-// ErrLearner is returned by [Checker.CheckVoter] on a learner.
-var ErrLearner = errors.New("this member is not a voter yet")
-
-// CheckVoter returns nil if this member's promotion to voter is committed and replicated to the other voters. A voter
-// that has missed even this member's addition would reject it as a candidate. report comes from Report.
-//
-// It does not wait for voters that have failed or are lagging, because one sick member would then make healthy ones
-// unready indefinitely. Such a voter is not ready itself, because it cannot serve a linearizable read until it has the
-// promotion. A leader that is stopped anyway first hands over, with its own vote.
-func (c *Checker) CheckVoter(report *Report) error {
-	configuration, err := c.roster.Committed()
-	switch {
-	case err != nil:
-		return err
-	case !configuration.IsVoter(c.roster.Self.ID):
-		c.voteReplicated.Store(false)
-		return ErrLearner
-	case report.Replicated >= configuration.Index:
-		c.voteReplicated.Store(true) // later configuration changes do not affect this member's vote
-	case !c.voteReplicated.Load():
-		return errors.New("this member's promotion to voter has not been replicated to all voters yet")
-	}
-	return nil
-}
 
 // confirmMembers runs on the leader. It waits until all members have joined, have published their names and addresses,
 // have responded to a new heartbeat, and have reached the current commit index. After an election timeout it returns

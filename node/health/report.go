@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
 	"holdfast/transport"
 )
 
@@ -47,9 +48,6 @@ type Report struct {
 	// Confirmed is set only by FreshReport. It means that every member is a voter or a Learner, has responded to the
 	// leader since the call, and has replicated all previously committed entries.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Replicated is the log index that all voters in the state MemberAlive have reached. It is 0 if the leader has not
-	// reported it.
-	Replicated uint64 `json:"replicated,omitempty"`
 }
 
 // MemberState is the health of a single member.
@@ -58,7 +56,7 @@ type MemberState string
 // Member states.
 const (
 	MemberAlive   MemberState = "alive"
-	MemberLagging MemberState = "lagging" // responding, but at least lagThreshold behind
+	MemberLagging MemberState = "lagging" // responding, but at least five seconds behind
 	MemberFailed  MemberState = "failed"  // not responding
 )
 
@@ -97,15 +95,8 @@ func (m *Member) Label() string {
 	return fmt.Sprintf("member %s (%s)", name, strings.TrimSuffix(m.Addr, ":2380"))
 }
 
-const (
-	// failureTimeouts is the number of election timeouts without a response after which a member has failed.
-	failureTimeouts = 2
-	// lagThreshold is how far a member may fall behind before it is reported as lagging.
-	lagThreshold = 5 * time.Second
-	// cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs
-	// between members.
-	cacheTTL = 250 * time.Millisecond
-)
+// cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs between members.
+const cacheTTL = 250 * time.Millisecond
 
 // QuotaWarnPercent is the quota usage at which the cluster is reported as degraded.
 const QuotaWarnPercent = 80
@@ -191,16 +182,16 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	return "a table restore is in progress"
 }
 
-// updateState sets a member's state from the times since it last responded and was last caught up. It returns a
-// description of the problem, or "" if the member is healthy.
-func (m *Member) updateState(unresponsive, lag, electionTimeout time.Duration) string {
+// updateState sets a member's state from the leader's assessment. It returns a description of the problem,
+// or "" if the member is healthy.
+func (m *Member) updateState(state timing.PeerState) string {
 	switch {
-	case unresponsive >= failureTimeouts*electionTimeout:
+	case state.Failed:
 		m.State = MemberFailed
-		return fmt.Sprintf("%s has not responded for %s", m.Label(), formatDuration(unresponsive))
-	case lag >= lagThreshold:
+		return fmt.Sprintf("%s has not responded for %s", m.Label(), formatDuration(state.Silence))
+	case state.Lagging:
 		m.State = MemberLagging
-		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), formatDuration(lag))
+		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), formatDuration(state.Lag))
 	}
 	m.State = MemberAlive
 	return ""

@@ -1,30 +1,28 @@
 package health
 
 import (
+	"holdfast/node/internal/timing"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// A responding member can still be lagging. Progress is unknown right after a leader change.
-func TestHealthReportsReachableMemberAsLagging(t *testing.T) {
-	const timeout = 500 * time.Millisecond
+func TestReportDescribesFailedAndLaggingMembers(t *testing.T) {
 	for _, tt := range []struct {
-		unresponsive, lag time.Duration
-		state             MemberState
-		cause             string
+		peer  timing.PeerState
+		state MemberState
+		cause string
 	}{
-		{unresponsive: 0, state: MemberAlive},
-		{unresponsive: 999 * time.Millisecond, lag: lagThreshold - 1, state: MemberAlive},
-		{unresponsive: time.Second, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 1 s"},
-		{unresponsive: 42 * time.Second, lag: time.Hour, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 42 s"},
-		{unresponsive: 17 * time.Minute, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 17 min"},
-		{unresponsive: 50 * time.Hour, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 50 h"},
-		{unresponsive: 0, lag: 7 * time.Second, state: MemberLagging, cause: "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
+		{peer: timing.PeerState{Silence: time.Second}, state: MemberAlive},
+		{peer: timing.PeerState{Failed: true, Silence: 42 * time.Second}, state: MemberFailed, cause: "has not responded for 42 s"},
+		{peer: timing.PeerState{Failed: true, Silence: 17 * time.Minute}, state: MemberFailed, cause: "has not responded for 17 min"},
+		{peer: timing.PeerState{Failed: true, Silence: 50 * time.Hour}, state: MemberFailed, cause: "has not responded for 50 h"},
+		{peer: timing.PeerState{Lagging: true, Lag: 7 * time.Second}, state: MemberLagging, cause: "is reachable but lagging by 7 s"},
 	} {
 		m := Member{Name: "n3", Addr: "10.0.0.13:2380"}
-		require.Equal(t, tt.cause, m.updateState(tt.unresponsive, tt.lag, timeout))
+		require.Equal(t, tt.cause, strings.TrimPrefix(m.updateState(tt.peer), "member n3 (10.0.0.13) "))
 		require.Equal(t, tt.state, m.State)
 	}
 }

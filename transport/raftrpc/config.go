@@ -12,9 +12,9 @@ import (
 
 // Default timeouts for [Config].
 const (
-	// DefaultHeartbeatTimeout is twice the daemon's 500 ms raft heartbeat timeout.
+	// DefaultHeartbeatTimeout allows for a round trip on a slow network.
 	DefaultHeartbeatTimeout = time.Second
-	// DefaultVoteTimeout is twice the daemon's election timeout.
+	// DefaultVoteTimeout also allows for a voter's syncs.
 	DefaultVoteTimeout = time.Second
 	// DefaultAppendTimeout leaves a follower enough time for a slow fsync.
 	DefaultAppendTimeout = 10 * time.Second
@@ -83,8 +83,6 @@ type Config struct {
 	// CheckCampaign, if not nil, is called with this server's last log index and term before each vote or pre-vote
 	// request. An error aborts the request.
 	CheckCampaign func(index, term uint64) error
-	// CheckPreVote, if not nil, is also called before each pre-vote request. An error aborts the request.
-	CheckPreVote func() error
 	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
 	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
@@ -92,7 +90,7 @@ type Config struct {
 	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
 	// Servers, if not nil, returns the servers of raft's latest configuration. It lets this server vote for a candidate
-	// whose promotion it has missed. It must be safe for concurrent use and must not block.
+	// whose addition or promotion it has missed. It must be safe for concurrent use and must not block.
 	Servers func() []raft.Server
 	// Log is this server's log. Without it, requests are not pipelined, and raft's log store must sync before it returns.
 	Log Log
@@ -158,9 +156,6 @@ func (c *Config) setDefaults() {
 	}
 	if c.CheckCampaign == nil {
 		c.CheckCampaign = func(index, term uint64) error { return nil }
-	}
-	if c.CheckPreVote == nil {
-		c.CheckPreVote = func() error { return nil }
 	}
 	if c.CheckAppend == nil {
 		c.CheckAppend = func() error { return nil }

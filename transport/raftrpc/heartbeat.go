@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon this is 143 ms,
-// a little more than the longest interval between the replication requests of an idle leader.
+// A replication request suppresses heartbeats for Config.HeartbeatTimeout/suppressDivisor. In the daemon this is 286 ms,
+// which is more than the longest interval between the replication requests of an idle leader.
 const suppressDivisor = 7
 
 // suppressesHeartbeat reports whether a heartbeat can be skipped, and reported to raft as successful.

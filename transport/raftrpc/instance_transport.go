@@ -1,7 +1,6 @@
 package raftrpc
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -156,7 +155,7 @@ func (it *instanceTransport) RequestVote(
 func (it *instanceTransport) RequestPreVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	if err := cmp.Or(it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm), it.t.cfg.CheckPreVote()); err != nil {
+	if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 		return err
 	}
 	return it.call(outboundRequest{

@@ -24,9 +24,10 @@ type pipeline struct {
 	peer  raft.ServerID
 	addr  raft.ServerAddress
 
-	sendsAhead bool
-	window     []*sentAppend // oldest first; each request starts after the last entry of the previous one
-	bytes      int           // total size of the window
+	sendsAhead  bool
+	withholding bool          // see withhold
+	window      []*sentAppend // oldest first; each request starts after the last entry of the previous one
+	bytes       int           // total size of the window
 }
 
 // sentAppend is an AppendEntries request that has been sent.
@@ -92,7 +93,7 @@ func (p *pipeline) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEn
 	}
 
 	t := p.it.t
-	if err := p.sendUntil(p.it.ctx, t.cfg.Log.Synced(matchIndex(oldest.args))); err != nil {
+	if err := p.withhold(oldest); err != nil {
 		p.abandon()
 		return p.it.describe(oldest.outboundRequest, err)
 	}
@@ -101,6 +102,18 @@ func (p *pipeline) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEn
 	p.window[0] = nil
 	p.window = p.window[1:]
 	return nil
+}
+
+// withhold waits until the leader has synced the entries of the oldest request, which the follower has acknowledged.
+func (p *pipeline) withhold(oldest *sentAppend) error {
+	t := p.it.t
+	p.withholding = p.class == ClassAppend
+	err := p.sendUntil(p.it.ctx, t.cfg.Log.Synced(matchIndex(oldest.args)))
+	if p.withholding {
+		p.withholding = false
+		t.progress.setWithheld(p.peer, nil)
+	}
+	return err
 }
 
 // send sends a request, and adds it to the window.
@@ -160,6 +173,9 @@ func (p *pipeline) sendUntil(ctx context.Context, done <-chan struct{}) error {
 			appended = p.it.t.cfg.Log.Appended() // before the log is read, so that no entry is missed
 			// After an error, raft sends the entries itself once it has the responses to the window.
 			p.sendsAhead = p.fill() == nil
+		}
+		if p.withholding {
+			p.it.t.progress.setWithheld(p.peer, p.window)
 		}
 		select {
 		case <-done:

@@ -39,6 +39,42 @@ func (p *progressTable) get(id raft.ServerID) Progress {
 type progressTable struct {
 	mu    sync.Mutex
 	peers map[raft.ServerID]*Progress
+	// withheld holds the window of each pipeline whose oldest request waits only for the leader's own sync.
+	withheld map[raft.ServerID][]*sentAppend
+}
+
+// setWithheld records a peer's window, whose elements must not change until the next call. nil ends the wait.
+func (p *progressTable) setWithheld(id raft.ServerID, window []*sentAppend) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if window == nil {
+		delete(p.withheld, id)
+		return
+	}
+	if p.withheld == nil {
+		p.withheld = map[raft.ServerID][]*sentAppend{}
+	}
+	p.withheld[id] = window
+}
+
+// ahead implements [Transport.Ahead].
+func (p *progressTable) ahead(id raft.ServerID) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	window, progress := p.withheld[id], p.peers[id]
+	if window == nil || progress == nil {
+		return 0
+	}
+	synced := window[0].call.Ended()
+	ahead := progress.Heard.Sub(synced)
+	for _, later := range window[1:] {
+		select {
+		case <-later.call.Done():
+		default:
+			ahead = min(ahead, later.sentAt.Sub(synced))
+		}
+	}
+	return max(ahead, 0)
 }
 
 // record updates the progress of the peer at addr after it accepted req, which has the given number and start time.

@@ -92,6 +92,11 @@ func (t *Transport) Progress(id raft.ServerID) Progress {
 	return t.progress.get(id)
 }
 
+// Ahead returns how long a follower has kept up since it acknowledged an entry that this leader has not synced yet, or 0 if
+// there is no such entry. The time ends at the last heartbeat that the follower has accepted, or at the first request that
+// it has not responded to, because its disk may have stalled just after the leader's.
+func (t *Transport) Ahead(id raft.ServerID) time.Duration { return t.progress.ahead(id) }
+
 // LastLeader returns the ID and the host:port of the sender of the last AppendEntries of a current term, or zero values.
 // Unlike raft, the transport does not forget a leader during an election.
 func (t *Transport) LastLeader() raft.Server { return *t.lastLeader.Load() }

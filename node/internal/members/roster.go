@@ -120,29 +120,13 @@ func (r *Roster) IsVoter() bool {
 // Progress returns a follower's replication progress, as tracked by this leader.
 func (r *Roster) Progress(id uint64) raftrpc.Progress { return r.Transport.Progress(ServerID(id)) }
 
-// Responsive reports whether a member has responded to this leader within two election timeouts.
+// Responsive reports whether a member has responded to this leader within two election timeouts, and no request
+// has failed since. It is meant for changes of the membership and the leader; reports use package timing.
 func (r *Roster) Responsive(id uint64) bool {
 	return id == r.Self.ID || time.Since(r.Progress(id).Responded) < 2*r.ElectionTimeout()
 }
 
 func (r *Roster) responsive(id raft.ServerID) bool { return r.Responsive(MemberID(id)) }
-
-// Contact describes the leader's last contact with a member.
-type Contact struct {
-	Since       time.Duration // time since the last response; 0 for the leader itself
-	Term, Index uint64        // position of the last acknowledged entry
-	Responsive  bool
-}
-
-// Contact returns this leader's last contact with the given member.
-func (r *Roster) Contact(id uint64) Contact {
-	if id == r.Self.ID {
-		rf := r.Raft()
-		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
-	}
-	p := r.Progress(id)
-	return Contact{Since: time.Since(p.Responded), Term: p.Term, Index: p.Match, Responsive: r.Responsive(id)}
-}
 
 // Poll sends heartbeats immediately. The returned function reports whether a server has acknowledged a request sent
 // after the call. Older responses are ignored, because the voter may have failed since.

@@ -8,6 +8,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/timing"
 	"holdfast/transport/link"
 	"holdfast/transport/peer"
 
@@ -41,10 +42,9 @@ func (s rosterSource) Committed() (*members.Configuration, error) {
 type healthSource struct{ r *Replica }
 
 func (s healthSource) Ready() bool                  { return s.r.gate.checkServing() == nil }
-func (s healthSource) Stalled() bool                { return s.r.timing.Stalled() }
+func (s healthSource) Assess() *timing.Assessment   { return s.r.Assess() }
 func (s healthSource) Conflict() (time.Time, error) { return s.r.gate.currentConflict() }
 func (s healthSource) LeaderChanged() time.Time     { return s.r.leader.lastChange() }
-func (s healthSource) StuckFor() time.Duration      { return s.r.handover.stuckFor() }
 
 func (s healthSource) LinkProblem(member members.Peer) error {
 	return s.r.cfg.links.Problem(s.r.handover.locate(member))
@@ -58,7 +58,7 @@ func (s healthSource) ClockSkew(member *health.Member) string {
 }
 
 func (s healthSource) Warnings() []string {
-	list := append(s.r.timing.Warnings(), s.r.earlyCompactions.warnings()...)
+	list := append(s.r.Assess().Warnings(), s.r.earlyCompactions.warnings()...)
 	if s.r.cfg.Warnings != nil {
 		list = append(list, s.r.cfg.Warnings()...)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"holdfast/internal/invariant"
 	"holdfast/kernel"
-	"holdfast/kernel/clustertime"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
@@ -425,13 +424,12 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 		size += len(p.command) + kernel.CommandOverheadBytes
 	}
 	now := time.Now()
-	elapsed := clustertime.Time(now.Sub(l.sealedAt))
-	data := kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, now.UnixMilli(), commands)
+	data := kernel.AppendBatch(make([]byte, 0, size), l.session, l.elapsed(now), now.UnixMilli(), commands)
 	e := &inflightEntry{
 		raft:      l.raft,
 		proposals: batch,
 		bytes:     len(data),
-		sealedAt:  l.sealedAt.Add(time.Duration(elapsed)),
+		sealedAt:  now,
 	}
 	b.counters.batchCommands.Observe(uint64(len(batch)))
 	b.counters.batchBytes.Observe(uint64(len(data)))

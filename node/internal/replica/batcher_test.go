@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/watch"
 
 	"github.com/hashicorp/raft"
@@ -108,7 +109,7 @@ func TestBatcherTranslatesRaftErrors(t *testing.T) {
 			done := func(_ request.Receipt, err error) { outcome <- err }
 			require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: done}), ErrNoLeader)
 			fake := &fakeRaft{entries: make(chan []byte, 1), err: c.err}
-			b.setLeadership(&leadership{raft: fake, sealedAt: time.Now()})
+			b.setLeadership(&leadership{raft: fake, timing: timing.NewMonitor(timing.Config{}), sealedAt: time.Now()})
 			require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: done}))
 			require.NotEmpty(t, <-fake.entries)
 			require.ErrorIs(t, <-outcome, c.want)

@@ -164,16 +164,10 @@ func positiveOr(d, fallback time.Duration) time.Duration {
 	return fallback
 }
 
-const baseRequestTimeout = 5 * time.Second
-
 // RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts. It is a
 // minimum; see [Replica.RequestTimeout].
 func (c *Config) RequestTimeout() time.Duration {
-	return requestTimeout(cmp.Or(c.ElectionTimeout, DefaultElectionTimeout))
-}
-
-func requestTimeout(electionTimeout time.Duration) time.Duration {
-	return baseRequestTimeout + 2*electionTimeout
+	return timing.RequestTimeout(cmp.Or(c.ElectionTimeout, DefaultElectionTimeout))
 }
 
 // watchLimits returns the limits of the watch hubs.

@@ -22,7 +22,7 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 		lead := c.leader()
 		before := c.live[lead].currentRaft().LastIndex()
 		follower := c.live[(lead+1)%3]
-		_, err := follower.commitOnLeader(context.Background(), 1, []byte{99, 1, 0, 0}, true, func() bool { return true })
+		_, err := follower.commitOnLeader(context.Background(), 1, []byte{99, 1, 0, 0}, func() bool { return true })
 		require.ErrorIs(t, err, ErrUnreadable)
 		_, err = c.live[lead].Propose(context.Background(), Unprivileged(), set("no slash", ""))
 		require.ErrorIs(t, err, kernel.ErrMalformed)

@@ -19,19 +19,15 @@ import (
 )
 
 const (
-	// A better leader must be found by at least handoverChecks consecutive checks, over handoverTimeouts election
-	// timeouts. There is one check per election timeout, unless the leader is too slow for that. A check to which no voter
-	// responds is skipped.
-	handoverChecks   = 3
-	handoverTimeouts = 5
+	// handoverChecks is the number of consecutive checks that must find a better leader. There is one check per election
+	// timeout. A check to which no voter responds is skipped.
+	handoverChecks = 4
 	// slowerFactor is how many times longer a slow leader must take for a commit than its successor would.
 	slowerFactor = 4
-	// minHoldOff and maxHoldOff bound how long an unfit leader lets the other voters go first. The time doubles if it
+	// minHoldOff and maxHoldOff bound how long a handover avoids a former leader that was unfit. The time doubles if it
 	// is soon unfit again, because a leader can also be slow because of its load, which follows the leadership.
 	minHoldOff = time.Minute
 	maxHoldOff = time.Hour
-	// holdOffTimeouts is the head start of the other voters in an election, in election timeouts.
-	holdOffTimeouts = 6
 	// noQuorum is the commit time of a voter that has no quorum.
 	noQuorum = time.Duration(math.MaxInt64)
 )
@@ -48,6 +44,8 @@ type condition struct {
 	Flapping []uint64
 	// HoldingOff is set if the voter was recently an unfit leader.
 	HoldingOff bool
+	// PastCommitTime is how long the voter's commits took, if it holds off because they were slow.
+	PastCommitTime time.Duration
 }
 
 // reach returns the number of other voters to which the voter has a link that keeps working.
@@ -92,6 +90,8 @@ type verdict struct {
 	reason    string
 	// unfit is set if the leader must step down even if the transfer fails, and must then hold off.
 	unfit bool
+	// commitTime is how long the leader's commits take, if that is the reason.
+	commitTime time.Duration
 }
 
 // choose returns the fastest voter that would lead better. stuck reports whether the leader cannot commit, and isSlow
@@ -111,11 +111,12 @@ func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best v
 		switch {
 		case stuck && without != noQuorum:
 			v.reason = "this member cannot commit entries"
-		case theirs.HoldingOff && !isSlow(leader.Local): // a slow disk does not follow the leadership
-			continue
-		case own != noQuorum && isSlow(own) && without < own/slowerFactor:
+		case own != noQuorum && isSlow(own) && max(without, theirs.PastCommitTime) < own/slowerFactor:
+			v.commitTime = own
 			v.reason = fmt.Sprintf("a commit takes %v on this member, and would take %v there",
 				own.Round(time.Millisecond), without.Round(time.Millisecond))
+		case theirs.HoldingOff:
+			continue
 		case theirs.reach() > leader.reach() && (!isSlow(with) || with/2 <= own): // a slow one would hand over again
 			v.reason = fmt.Sprintf("it has stable connections to %d voters, and this member to %d", theirs.reach(), leader.reach())
 			// A leader's links carry the most data, so the failures may follow the leadership.
@@ -143,27 +144,25 @@ type handover struct {
 	waitingSince atomic.Pointer[time.Time]
 	// lastCommit and lastFailures are the commit index and the number of failed appends at that time. Only run uses them.
 	lastCommit, lastFailures uint64
-	resigned                 atomic.Pointer[resignation] // the latest, or nil
+
+	resignedTerm atomic.Uint64           // the last term in which this member has resigned, or 0
+	holdOff      atomic.Pointer[holdOff] // the latest, or nil
 }
 
-// resignation records that this member was an unfit leader.
-type resignation struct {
-	term    uint64
-	at      time.Time
-	holdOff time.Duration
+// holdOff records that this member was an unfit leader.
+type holdOff struct {
+	began      time.Time
+	length     time.Duration
+	commitTime time.Duration // see verdict
 }
 
 // run checks the leader periodically until ctx is done.
 func (h *handover) run(ctx context.Context) {
 	agreed, lastTerm := 0, uint64(0)
-	var firstAgreed time.Time
 	for h.awaitCheck(ctx) {
 		rf := h.raft.Load()
 		term := rf.CurrentTerm()
 		h.trackCommits(rf)
-		if agreed == 0 {
-			firstAgreed = time.Now()
-		}
 		v, decided := h.check(ctx)
 		switch {
 		case decided && v.successor == 0, rf.CurrentTerm() != lastTerm:
@@ -172,7 +171,7 @@ func (h *handover) run(ctx context.Context) {
 			agreed++
 		}
 		lastTerm = term
-		if decided && agreed >= handoverChecks && time.Since(firstAgreed) >= handoverTimeouts*h.cfg.ElectionTimeout {
+		if decided && agreed >= handoverChecks {
 			agreed = 0
 			h.handOver(ctx, term, v)
 		}
@@ -211,13 +210,12 @@ func (h *handover) failedAppends() (total uint64) {
 	return total
 }
 
-// stuckFor returns how long this leader has been unable to commit, or 0 if that is less than a request may take.
-func (h *handover) stuckFor() time.Duration {
-	since := h.waitingSince.Load()
-	if since == nil || time.Since(*since) < requestTimeout(h.timing.ElectionTimeout()) {
-		return 0
+// commitWait returns how long this leader's entries have been waiting for a commit, or 0.
+func (h *handover) commitWait() time.Duration {
+	if since := h.waitingSince.Load(); since != nil {
+		return time.Since(*since)
 	}
-	return time.Since(*since)
+	return 0
 }
 
 // check returns the verdict on this member. It queries the other voters only if this member leads and has a problem.
@@ -226,12 +224,13 @@ func (h *handover) check(ctx context.Context) (v verdict, decided bool) {
 	if !h.roster.IsLeader() {
 		return verdict{}, true
 	}
+	a := h.timing.Update()
 	own := h.ownCondition(h.timing.TypicalLocalLatency())
 	c := comparison{leader: h.cfg.ID, voters: h.roster.Voters(), conditions: map[uint64]condition{h.cfg.ID: own}}
 	// Without a failure, a large entry is still on its way over a slow network.
-	stuck := h.stuckFor() > 0 && h.failedAppends() > h.lastFailures
+	stuck := a.StuckFor > 0 && h.failedAppends() > h.lastFailures
 	reachesAll := own.reach() >= len(c.voters)-1
-	if !stuck && reachesAll && !h.timing.IsSlow(c.commitTime(c.leader, 0)) {
+	if !stuck && reachesAll && !a.IsSlow(c.commitTime(c.leader, 0)) {
 		return verdict{}, true
 	}
 
@@ -250,20 +249,24 @@ func (h *handover) check(ctx context.Context) (v verdict, decided bool) {
 			c.conditions[ids[reply.Index]] = reply.Value
 		}
 	}
-	return c.choose(stuck, h.timing.IsSlow), len(c.conditions) > 1
+	return c.choose(stuck, a.IsSlow), len(c.conditions) > 1
 }
 
 // serveCondition reports this member's condition to the leader. It is pessimistic, so that a slowdown of all members shows
 // here before it shows on the leader.
 func (h *handover) serveCondition(context.Context, peer.Caller, struct{}) (condition, error) {
-	if h.timing.Stalled() {
-		return condition{}, timing.ErrStalled
+	if h.timing.Overdue() {
+		return condition{}, timing.ErrDiskOverdue
 	}
-	return h.ownCondition(max(h.timing.LocalLatency(), h.timing.TypicalLocalLatency())), nil
+	return h.ownCondition(max(h.timing.Current().LocalLatency, h.timing.TypicalLocalLatency())), nil
 }
 
 func (h *handover) ownCondition(local time.Duration) condition {
-	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}, HoldingOff: h.holdsOff()}
+	own := condition{Local: local, RoundTrips: map[uint64]time.Duration{}}
+	if last := h.holdOff.Load(); last != nil && time.Since(last.began) < last.length {
+		own.HoldingOff = true
+		own.PastCommitTime = last.commitTime
+	}
 	for _, voter := range h.roster.Voters() {
 		if l := h.linkTo(voter); l != nil {
 			own.RoundTrips[voter.ID] = l.Measure().RoundTrip
@@ -304,19 +307,21 @@ func (h *handover) handOver(ctx context.Context, term uint64, v verdict) {
 	if !v.unfit {
 		return
 	}
-	next := &resignation{term: term, at: time.Now(), holdOff: minHoldOff}
+	next := &holdOff{began: time.Now(), length: minHoldOff, commitTime: v.commitTime}
 	// The leadership may return only after the successor's hold-off, which can be twice as long as this member's.
-	if last := h.resigned.Load(); last != nil && time.Since(last.at) < 4*last.holdOff {
-		next.holdOff = min(2*last.holdOff, maxHoldOff)
+	if last := h.holdOff.Load(); last != nil && time.Since(last.began) < 4*last.length {
+		next.length = min(2*last.length, maxHoldOff)
 	}
-	h.resigned.Store(next)
+	h.holdOff.Store(next)
 	if err != nil {
-		h.announceResignation(ctx, term)
+		h.resign(ctx, term) // a transfer needs a successor that has received all entries, which may be the very problem
 	}
 }
 
-// announceResignation makes the other voters hold an election without waiting for their timeouts.
-func (h *handover) announceResignation(ctx context.Context, term uint64) {
+// resign ends this member's leadership of a term without the help of raft or the disk. It stops the heartbeats, and makes the
+// other voters hold an election without waiting for their timeouts.
+func (h *handover) resign(ctx context.Context, term uint64) {
+	h.resignedTerm.Store(term)
 	var addrs []string
 	for _, voter := range h.roster.Voters() {
 		if voter.ID != h.cfg.ID {
@@ -332,25 +337,11 @@ func (h *handover) announceResignation(ctx context.Context, term uint64) {
 	}
 }
 
-// holdsOff reports whether this member was recently an unfit leader.
-func (h *handover) holdsOff() bool {
-	last := h.resigned.Load()
-	return last != nil && time.Since(last.at) < last.holdOff
-}
+func (h *handover) hasResigned(term uint64) bool { return term != 0 && h.resignedTerm.Load() == term }
 
-// checkAppend makes an unfit leader stop sending heartbeats if its transfer has failed, so that the others hold an
-// election. A transfer needs a successor that has received all entries, which may be the very problem.
+// checkAppend keeps a leader that has resigned from sending heartbeats, which would prevent an election.
 func (h *handover) checkAppend() error {
-	if last := h.resigned.Load(); last != nil && last.term == h.raft.term() {
-		return errHandedOver
-	}
-	return h.timing.CheckAppend()
-}
-
-// checkPreVote gives the other voters a head start after this member was an unfit leader. It campaigns if they elect no
-// leader, or if a leader transfers to it, which skips the pre-vote.
-func (h *handover) checkPreVote() error {
-	if h.holdsOff() && time.Since(h.raft.Load().LastContact()) < holdOffTimeouts*h.timing.ElectionTimeout() {
+	if h.hasResigned(h.raft.term()) {
 		return errHandedOver
 	}
 	return nil

@@ -34,6 +34,13 @@ func TestChooseSuccessor(t *testing.T) {
 	chain := func(middle time.Duration) map[uint64]condition {
 		return map[uint64]condition{1: {RoundTrips: roundTrips{2: ms}}, 2: {Local: middle, RoundTrips: roundTrips{1: ms, 3: ms}}}
 	}
+	afterSlowLeaders := func(disk time.Duration) map[uint64]condition {
+		return map[uint64]condition{
+			1: {Local: disk, RoundTrips: roundTrips{2: ms, 3: ms}},
+			2: {RoundTrips: roundTrips{1: ms, 3: ms}, HoldingOff: true, PastCommitTime: 150 * ms},
+			3: {RoundTrips: roundTrips{1: ms, 2: ms}, HoldingOff: true, PastCommitTime: 150 * ms},
+		}
+	}
 	thirdIsDown := map[uint64]condition{1: {Local: time.Second, RoundTrips: roundTrips{2: ms}}, 2: {RoundTrips: roundTrips{1: ms}}}
 	tests := []struct {
 		name       string
@@ -62,9 +69,11 @@ func TestChooseSuccessor(t *testing.T) {
 		}},
 		{name: "the others were slow leaders too", conditions: map[uint64]condition{
 			1: {RoundTrips: roundTrips{2: 400 * ms, 3: 400 * ms}},
-			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}, HoldingOff: true},
-			3: {RoundTrips: roundTrips{1: 400 * ms, 2: ms}, HoldingOff: true},
+			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}, HoldingOff: true, PastCommitTime: 400 * ms},
+			3: {RoundTrips: roundTrips{1: 400 * ms, 2: ms}, HoldingOff: true, PastCommitTime: 400 * ms},
 		}},
+		{name: "a slow disk follows the leadership", conditions: afterSlowLeaders(150 * ms)},
+		{name: "the leader is much slower than the others were", conditions: afterSlowLeaders(time.Second), successor: 2, unfit: true},
 		{name: "the leader is distant", successor: 2, unfit: true, conditions: map[uint64]condition{
 			1: {RoundTrips: roundTrips{2: 400 * ms, 3: 400 * ms}},
 			2: {RoundTrips: roundTrips{1: 400 * ms, 3: ms}},
@@ -130,7 +139,7 @@ func TestOneSlowSyncChangesNoLeader(t *testing.T) {
 		r := c.live[c.leader()]
 		term := r.Status().Term
 		for range 5 {
-			disks.set(r.cfg.Dir, 1200*time.Millisecond)
+			disks.set(r.cfg.Dir, DefaultElectionTimeout*9/10)
 			c.put(r, "/k", "slow")
 			disks.set("", 0)
 			writeFor(r, 5*time.Second)

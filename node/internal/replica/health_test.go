@@ -133,9 +133,7 @@ func TestWarningsReachAllMembers(t *testing.T) {
 	})
 }
 
-// A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its
-// promotion.
-func TestLearnerIsNotReady(t *testing.T) {
+func TestMembersAreNotConfirmedBeforePromotion(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.leader()
@@ -150,14 +148,11 @@ func TestLearnerIsNotReady(t *testing.T) {
 		h := learner.Health().FreshReport()
 		require.True(t, learner.Ready() && h.Serves())
 		require.False(t, h.Confirmed)
-		require.ErrorContains(t, learner.Health().CheckVoter(&h), "not a voter yet")
 
 		publish("http://c:1")
 		c.eventually("promoted", learner.roster.IsVoter)
-		require.ErrorContains(t, learner.Health().CheckVoter(&h), "has not been replicated to all voters")
 		h = learner.Health().FreshReport()
 		require.True(t, h.Confirmed)
-		require.NoError(t, learner.Health().CheckVoter(&h))
 
 		publish() // neither a name nor client URLs, like a founding member that has just started
 		require.Contains(t, new(r.Health().FreshReport()).Message(), "has not published its name yet")
@@ -165,14 +160,12 @@ func TestLearnerIsNotReady(t *testing.T) {
 }
 
 // The slow disk raises the timeouts, so its member does not count as failed. It acknowledges nothing to the new leader.
-func TestLaggingVoterDoesNotKeepOthersUnready(t *testing.T) {
+func TestSlowVoterIsReportedAsLagging(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disks := newSlowDisks(t)
 		c := newCluster(t, 3, defaultTiming)
 		lead := c.leader()
 		next, slow := (lead+1)%3, (lead+2)%3
-		require.NoError(t, c.live[lead].currentRaft().DemoteVoter(c.server(next).ID, 0, 0).Error())
-		c.eventually("promoted again", func() bool { return c.live[lead].Health().FreshReport().Confirmed })
 
 		disks.set(c.live[slow].cfg.Dir, 1500*time.Millisecond)
 		c.eventually("raised timeouts", func() bool {
@@ -184,14 +177,11 @@ func TestLaggingVoterDoesNotKeepOthersUnready(t *testing.T) {
 		require.NoError(t, c.live[lead].roster.TransferTo(c.server(next)))
 		c.eventually("a new leader", c.live[next].roster.IsLeader)
 
-		for _, r := range []*Replica{c.live[lead], c.live[next]} {
-			var h health.Report
-			c.eventually("a lagging voter", func() bool {
-				h = r.Health().Report()
-				return h.Members[next].Leader && h.Members[slow].State == health.MemberLagging
-			})
-			require.NoError(t, r.Health().CheckVoter(&h))
-		}
+		c.eventually("a lagging voter", func() bool {
+			h := c.live[lead].Health().Report()
+			return h.Members[next].Leader && h.Members[slow].State == health.MemberLagging
+		})
+		require.False(t, c.live[next].Replication().Contacts[c.peers[slow].ID].Healthy)
 		disks.set("", 0)
 	})
 }

@@ -31,7 +31,6 @@ type exitDetector struct {
 	timing      *timing.Monitor
 	roster      *members.Roster
 	stores      *stores
-	handover    *handover
 	wg          *sync.WaitGroup
 	disconnects atomic.Int64 // counted from the start of the check in progress; 0 if there is none
 }
@@ -55,7 +54,7 @@ func (d *exitDetector) onDisconnect(id raft.ServerID) {
 	// A successor's vote request can arrive before the connection closes, and makes raft forget the leader. Without
 	// recent contact, however, this member may have been partitioned, and the peer may have been replaced long ago.
 	_, leader := rf.LeaderWithID()
-	justLostLeader := leader == "" && time.Since(rf.LastContact()) < d.timing.FollowerTimeout()
+	justLostLeader := leader == "" && time.Since(rf.LastContact()) < d.timing.Current().Timeouts.Follower
 	if leader != last.ID && !justLostLeader {
 		return
 	}
@@ -101,13 +100,10 @@ func (d *exitDetector) campaignInTurn(rf *raftInstance, leader raft.Server, even
 	if !isVoter {
 		return
 	}
-	if d.handover.holdsOff() {
-		rank += len(d.roster.Voters()) // after the other voters, but not together with another one that holds off
-	}
 	if _, id := rf.LeaderWithID(); id == "" {
 		rank = max(rank, 1) // an election is in progress, and may succeed without this member's vote
 	}
-	untilTurn := time.Duration(rank) * d.timing.CandidateDelay()
+	untilTurn := time.Duration(rank) * d.timing.Current().Timeouts.Candidate
 	if !wait.Sleep(d.ctx, untilTurn) {
 		return
 	}
@@ -149,10 +145,10 @@ func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (ra
 	return rank, rank >= 0
 }
 
-// hasExited reports whether the leader's address refuses connections. It retries for up to CandidateDelay. A timeout is
+// hasExited reports whether the leader's address refuses connections. It retries for Timeouts.Candidate. A timeout is
 // inconclusive, and returns false.
 func (d *exitDetector) hasExited(addr string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), d.timing.CandidateDelay())
+	ctx, cancel := context.WithTimeout(context.Background(), d.timing.Current().Timeouts.Candidate)
 	defer cancel()
 	for pause := initialDialDelay; ; pause *= 2 {
 		conn, err := d.cfg.Network.Dial(ctx, addr)

@@ -94,7 +94,7 @@ func TestFailedHandoverTriggersElection(t *testing.T) {
 		require.Equal(t, successors[0], c.leader())
 		require.True(t, all[c.peers[successors[0]].ID].contains("has resigned; "+logStartedElection))
 
-		leader.handover.announceResignation(t.Context(), term)
+		leader.handover.resign(t.Context(), term)
 		require.Equal(t, successors[0], c.leader())
 		require.Equal(t, term+1, leader.currentRaft().CurrentTerm())
 	})
@@ -179,7 +179,7 @@ func TestSlowVoterDoesNotDeposeNewLeader(t *testing.T) {
 				once.Do(func() {
 					close(requested)
 					// Simulate a sync longer than CandidateDelay, but well below raftrpc.DefaultVoteTimeout.
-					time.Sleep(second.exits.timing.CandidateDelay() * 5 / 4)
+					time.Sleep(second.exits.timing.Current().Timeouts.Candidate * 5 / 4)
 				})
 			}
 			return false
@@ -265,7 +265,7 @@ func TestLeaderExitIsDetectedDuringEarlierCheck(t *testing.T) {
 		for _, i := range c.successors(lead) {
 			c.live[i].exits.onDisconnect(c.server(lead).ID)
 		}
-		time.Sleep(c.live[lead].timing.CandidateDelay())
+		time.Sleep(c.live[lead].Assessment().Timeouts.Candidate)
 		for _, i := range c.successors(lead) {
 			require.NotZero(t, c.live[i].exits.disconnects.Load(), "the check is still in progress")
 		}

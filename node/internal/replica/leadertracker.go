@@ -76,7 +76,7 @@ func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observa
 	for {
 		select {
 		case <-ticker.C:
-			// No leader is reported while the disk is stalled, and raft sends no observation when the stall ends.
+			// No leader is reported while this member has withdrawn, and raft sends no observation when that ends.
 			l.gate.noteProgress()
 		case observation := <-observations:
 			leader := observation.Data.(raft.LeaderObservation)

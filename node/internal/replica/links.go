@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
-	"holdfast/node/internal/timing"
 	"holdfast/transport/link"
 	"holdfast/wal/durable"
 
@@ -33,7 +31,7 @@ func (r *Replica) connectLinks() {
 		Peers:        r.linkedPeers,
 		Verified:     r.loadVerified(),
 		SaveVerified: r.saveVerified,
-		LocalLatency: r.timing.LocalLatency,
+		LocalLatency: func() time.Duration { return r.Assessment().LocalLatency },
 		OnPing:       r.observePing,
 		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
 		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
@@ -64,53 +62,6 @@ func (r *Replica) linkedPeers() (addrs []string) {
 		addrs = append(addrs, leader)
 	}
 	return addrs
-}
-
-// fastElectionTimeouts is how long the fastest voters have to elect a leader on their own, in configured election
-// timeouts. It covers two rounds of votes.
-const fastElectionTimeouts = 5
-
-// awaitedLinks measures the working links that this member's timeouts allow for.
-//
-// An election needs only the fastest quorum, so a slow minority does not delay a failover. If no leader is elected, the
-// member waits for all voters, because a fast link does not prove that its peer can vote.
-func (r *Replica) awaitedLinks() (links timing.Links) {
-	rf := r.raft.Load()
-	if rf == nil {
-		return links
-	}
-	servers := members.Latest(rf)
-	addr, leader := rf.LeaderWithID()
-	if leader != "" {
-		r.leaderSeenAfter.Store(int64(time.Since(r.started)))
-		links.Replication = r.measureLinks([]raft.Server{{ID: leader, Address: addr}})
-	}
-	if rf.State() == raft.Leader {
-		links.Replication = r.measureLinks(servers)
-	}
-	if current := (members.Configuration{Servers: servers}); !current.IsVoter(r.cfg.ID) {
-		links.Election = links.Replication // a learner cannot replace its leader
-		return links
-	}
-
-	voters := members.Voters(servers)
-	links.Election = r.measureLinks(voters)
-	leaderless := time.Since(r.started) - time.Duration(r.leaderSeenAfter.Load())
-	if leaderless <= fastElectionTimeouts*r.cfg.ElectionTimeout {
-		slices.SortStableFunc(links.Election, func(a, b link.Measurement) int { return cmp.Compare(a.Latency, b.Latency) })
-		links.Election = links.Election[:min(len(links.Election), len(voters)/2)]
-	}
-	return links
-}
-
-// measureLinks measures the working links to servers.
-func (r *Replica) measureLinks(servers []raft.Server) (links []link.Measurement) {
-	for _, s := range servers {
-		if l := r.cfg.links.Established(string(r.addresses.Locate(s.ID, s.Address))); l != nil {
-			links = append(links, l.Measure())
-		}
-	}
-	return links
 }
 
 func (r *Replica) loadVerified() (verified map[string]uint64) {

@@ -69,6 +69,8 @@ func proposalKindOf(err error) ProposalKind {
 // a raft restart or a restore.
 type Metrics struct {
 	Status
+	// NotReady is the reason why clients should prefer another member, or nil; see [timing.Assessment].
+	NotReady error
 	// LastLogIndex is raft's last index, in the log or in a snapshot. SnapshotIndex is the last index in the newest
 	// intact snapshot.
 	LastLogIndex, SnapshotIndex uint64
@@ -221,6 +223,7 @@ func (r *Replica) Metrics() Metrics {
 	counters := r.counters
 	out := Metrics{
 		Status:             r.Status(),
+		NotReady:           r.Assess().NotReady,
 		SnapshotIndex:      r.stores.newestSnapshotIndex(),
 		LeaderChanges:      counters.leaderChanges.Load(),
 		SnapshotsTaken:     counters.snapshotsTaken.Load(),

@@ -49,7 +49,7 @@ func observedStore(stable *wal.Stable, seen Observer, owner fatalHandler) stable
 	return stableStore{
 		Stable:   stable,
 		owner:    owner,
-		timing:   timing.NewMonitor(timing.Config{}, nil),
+		timing:   timing.NewMonitor(timing.Config{}),
 		observer: seen,
 		raft:     noRaft(),
 	}

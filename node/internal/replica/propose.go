@@ -84,7 +84,7 @@ func (r *Replica) ProposeWhile(
 	_, privileged := c.(kernel.Privileged)
 	ordinary := !privileged && !caller.internal
 	commit := func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error) {
-		return r.commitOnLeader(ctx, id, command, ordinary, mayRetry)
+		return r.commitOnLeader(ctx, id, command, mayRetry)
 	}
 	for range r.Attempts {
 		command, err := r.state.encodeAs(caller, c)
@@ -133,10 +133,26 @@ func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc
 	if errors.Is(err, ErrNoLeader) || foundQueueFull(command, err) {
 		receipt, err = commit(ctx, id, command)
 	}
+	if errors.Is(err, ErrUnknown) && !kernel.ChangesMembers(command) {
+		return r.recoverResult(ctx, id, err)
+	}
 	if err != nil {
 		return ProposeResult{}, err
 	}
 	return r.awaitResult(ctx, id, command, receipt)
+}
+
+// recoverResult returns the result of a command whose receipt was lost, or else unknown. A new leader commits the entries
+// that it has received from its predecessor, so this member catches up with the leader before it gives up.
+func (r *Replica) recoverResult(ctx context.Context, id request.ID, unknown error) (ProposeResult, error) {
+	if ctx.Err() == nil && r.state.results.get(id).LogIndex == 0 {
+		_, _ = r.retryLinearizable(ctx) // after a failure, the outcome remains unknown
+	}
+	result := r.state.results.get(id)
+	if result.LogIndex == 0 || r.state.waitApplied(ctx, result.LogIndex) != nil {
+		return ProposeResult{}, unknown
+	}
+	return result, nil
 }
 
 // awaitResult waits until this member has applied a committed command, and returns the result. Any error wraps
@@ -176,7 +192,7 @@ func foundQueueFull(command []byte, err error) bool {
 // Each member admits writes according to its own memory, so a burst on several members can fill the leader's queue. The
 // excess then waits here, where it is accounted for.
 func (r *Replica) commitOnLeader(
-	ctx context.Context, id request.ID, command []byte, ordinary bool, mayRetry func() bool,
+	ctx context.Context, id request.ID, command []byte, mayRetry func() bool,
 ) (request.Receipt, error) {
 	busyPause := minBusyPause
 	waiter := leaderWait{replica: r}
@@ -184,8 +200,7 @@ func (r *Replica) commitOnLeader(
 	for {
 		changed := r.leader.nextChange()
 		receipt, err := r.commitLocally(ctx, id, command)
-		// A straggler still forwards other commands, such as its own removal.
-		if errors.Is(err, ErrNoLeader) && !(ordinary && r.isStraggler()) {
+		if errors.Is(err, ErrNoLeader) {
 			receipt, err = r.commitRemotely(ctx, id, command)
 		}
 		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
@@ -212,12 +227,7 @@ func (r *Replica) commitRemotely(ctx context.Context, id request.ID, command []b
 	term := r.raft.term()
 	r.forwards.add(term, 1)
 	defer r.forwards.add(term, -1)
-	sentAt := time.Now()
-	receipt, err := r.forwardClient.Propose(ctx, id, command)
-	if errors.Is(err, forward.ErrConnectionLost) {
-		r.patience.noteUnanswered(sentAt, r.RequestTimeout())
-	}
-	return receipt, err
+	return r.forwardClient.Propose(ctx, id, command)
 }
 
 // proposalOutcome holds the arguments of a proposal's callback.
@@ -247,6 +257,9 @@ func (r *Replica) commitLocally(ctx context.Context, id request.ID, command []by
 
 // submit passes a proposal to the batcher. A membership change must be checked first.
 func (r *Replica) submit(p proposal) error {
+	if r.timing.Withdrawn() {
+		return ErrNoLeader
+	}
 	if kernel.ChangesMembers(p.command) {
 		return r.membership.submit(p, r.RequestTimeout())
 	}

@@ -142,6 +142,7 @@ func (r *Replica) observeRaft(rf *raftInstance) <-chan raft.Observation {
 			if data.LeaderID != "" {
 				rf.endTransferCampaign()
 			}
+			rf.updateTimeouts()
 			return true
 		case raft.RaftState:
 			rf.updateTimeouts()
@@ -179,7 +180,7 @@ func (r *Replica) campaignAfterRestart() {
 	if r.stores.endAtOpen.Index <= 1 {
 		return // a new member, whose log has at most the initial configuration
 	}
-	minDelay := r.timing.FollowerTimeout() / 10
+	minDelay := r.Assessment().Timeouts.Follower / 10
 	if wait.Sleep(r.ctx, minDelay+rand.N(2*minDelay)) && r.Status().LeaderID == 0 {
 		r.currentRaft().expireFollowerTimer()
 	}
@@ -392,7 +393,14 @@ type Replication struct {
 	LeaderSince     time.Time
 	Servers, Voters []members.Peer
 	// Contacts is keyed by member ID. It is meaningful only if it comes from the leader.
-	Contacts map[uint64]members.Contact
+	Contacts map[uint64]Contact
+}
+
+// Contact describes the leader's last contact with a member.
+type Contact struct {
+	Since       time.Duration // time since the last response, or since the election; 0 for the leader itself
+	Term, Index uint64        // position of the last acknowledged entry
+	Healthy     bool          // the member has neither failed nor is lagging
 }
 
 // Replication returns this member's view of replication.
@@ -403,10 +411,16 @@ func (r *Replica) Replication() Replication {
 		LeaderSince: status.LeaderSince,
 		Servers:     r.Servers(),
 		Voters:      r.Voters(),
-		Contacts:    map[uint64]members.Contact{},
+		Contacts:    map[uint64]Contact{r.cfg.ID: {Term: status.Term, Index: r.currentRaft().LastIndex(), Healthy: true}},
 	}
-	for _, s := range view.Servers {
-		view.Contacts[s.ID] = r.roster.Contact(s.ID)
+	for id, state := range r.Assess().Peers {
+		progress := r.roster.Progress(id)
+		view.Contacts[id] = Contact{
+			Since:   state.Silence,
+			Term:    progress.Term,
+			Index:   progress.Match,
+			Healthy: !state.Failed && !state.Lagging,
+		}
 	}
 	return view
 }

@@ -88,38 +88,38 @@ func (rf *raftInstance) transferLeadership(successor raft.Server) error {
 
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
 // may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
-// becoming a follower, and keeps it if no other heartbeat follows. A member with a stalled disk has no leader either,
-// because it handles no messages until the disk responds.
+// becoming a follower, and keeps it if no other heartbeat follows. A member that has withdrawn has no leader either,
+// because it handles no messages until its disk responds.
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if rf.State() == raft.Candidate || rf.timing.Stalled() {
+	if rf.State() == raft.Candidate || rf.timing.Withdrawn() {
 		return "", ""
 	}
 	return rf.Raft.LeaderWithID()
 }
 
-// updateTimeouts passes the current timeouts to raft. Call it also whenever raft's role changes.
-func (rf *raftInstance) updateTimeouts() {
-	rf.timing.Update()
+// updateTimeouts updates the assessment, passes its timeouts to raft, and returns it. Call it also whenever raft's role or
+// leader changes.
+func (rf *raftInstance) updateTimeouts() *timing.Assessment {
+	a := rf.timing.Update()
 	minTimeout := rf.cfg.ElectionTimeout
-	followerTimeout := rf.timing.FollowerTimeout()
 	if rf.State() != raft.Leader {
 		// The lease is unused, but ReloadConfig rejects one above HeartbeatTimeout.
 		rf.reconfigure(func(c *raft.Config) { c.LeaderLeaseTimeout = minTimeout })
 	}
-	if err := rf.shortenFollowerTimer(followerTimeout); err != nil {
+	if err := rf.shortenFollowerTimer(a.Timeouts.Follower); err != nil {
 		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
 	}
 	rf.reconfigure(func(c *raft.Config) {
-		c.ElectionTimeout = rf.timing.ElectionTimeout()
-		c.HeartbeatTimeout = followerTimeout
+		timeouts := rf.timing.Current().Timeouts // a concurrent update may be newer
+		c.ElectionTimeout = timeouts.Election
+		c.HeartbeatTimeout = timeouts.Follower
 		if rf.State() == raft.Leader {
 			c.HeartbeatTimeout = minTimeout * 4 / 3 // raft sends a heartbeat after 10 to 20% of it
-			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
-			// that have just become slow.
-			c.LeaderLeaseTimeout = max(3*minTimeout, c.ElectionTimeout)
-			c.ElectionTimeout = rf.timing.TransferTimeout() // a leader uses it for nothing else
+			c.LeaderLeaseTimeout = timeouts.LeaderLease
+			c.ElectionTimeout = timeouts.Transfer // a leader uses it for nothing else
 		}
 	})
+	return a
 }
 
 // reconfigure changes the configuration of the running instance. It may be called on raft's goroutine.
@@ -227,16 +227,6 @@ func (h *raftHandle) Latest() (servers []raft.Server, started bool) {
 func (h *raftHandle) servers() []raft.Server {
 	servers, _ := h.Latest()
 	return servers
-}
-
-// Voters implements [timing.Raft].
-func (h *raftHandle) Voters() []members.Peer { return members.PeersOf(members.Voters(h.servers())) }
-
-// UpdateTimeouts implements [timing.Raft].
-func (h *raftHandle) UpdateTimeouts() {
-	if rf := h.Load(); rf != nil {
-		rf.updateTimeouts()
-	}
 }
 
 // confirmedTerm returns a term that no vote of this member has exceeded before the call, or 0 while raft is starting or

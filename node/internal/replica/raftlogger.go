@@ -47,7 +47,7 @@ func (l raftLogger) Warn(text string, args ...any) {
 // lostQuorumCause returns the likely cause of a lost quorum: this member's own problems if it has any, and otherwise
 // fallback.
 func (l raftLogger) lostQuorumCause(fallback string) string {
-	return cmp.Or(strings.Join(l.timing.Warnings(), "; "), fallback)
+	return cmp.Or(strings.Join(l.timing.Current().Warnings(), "; "), fallback)
 }
 
 // Error implements hclog.Logger. Repeated failures to reach a peer are logged as a single recurring problem.
@@ -82,7 +82,6 @@ func (l raftLogger) Error(text string, args ...any) {
 // neverSent reports whether err means that this member withheld a request.
 func neverSent(err error) bool {
 	return errors.Is(err, guard.ErrMissingCommitted) ||
-		errors.Is(err, timing.ErrStalled) ||
 		errors.Is(err, errHandedOver) ||
 		errors.Is(err, raft.ErrNotLeader)
 }

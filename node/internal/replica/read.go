@@ -147,9 +147,6 @@ func (r *Replica) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if r.currentRaft().State() == raft.Leader {
 		return r.readIndexer.readIndex(ctx)
 	}
-	if r.gate.synced.Load() && r.isStraggler() { // local reads need the first one
-		return 0, ErrNoLeader
-	}
 	return r.forwardClient.ReadIndex(ctx)
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"holdfast/kernel"
@@ -37,13 +36,11 @@ type Replica struct {
 	timing     *timing.Monitor
 
 	// Write, read and watch paths.
-	batcher         *batcher
-	readIndexer     *readIndexer
-	forwardClient   *forward.Client
-	forwards        pendingForwards
-	notices         *forward.CommitNotices
-	patience        patience
-	leaderSeenAfter atomic.Int64 // the time since started at which awaitedLinks last found a leader
+	batcher       *batcher
+	readIndexer   *readIndexer
+	forwardClient *forward.Client
+	forwards      pendingForwards
+	notices       *forward.CommitNotices
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 
@@ -101,11 +98,11 @@ func Open(cfg Config) (*Replica, error) {
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,
-		Links:           r.awaitedLinks,
+		Cluster:         r.clusterFacts,
 		Log:             cfg.Log,
-	}, &r.raft)
+	})
 	r.raftLogger = newRaftLogger(cfg.Log.Module("raft"), r.timing)
-	r.wg.Go(func() { r.timing.Run(r.ctx) }) // first, so that it reports a disk that hangs at startup
+	r.wg.Go(func() { r.timing.Run(r.ctx, r.actOnAssessment) }) // first, so that it reports a disk that hangs at startup
 	r.timing.SampleDiskAtStart()
 	logOptions := wal.Options{
 		Fatal:        r.fatal,
@@ -271,12 +268,11 @@ func (r *Replica) connectBackgroundWork() {
 		ownJob:  make(chan struct{}, 1),
 	}
 	r.sessions = &sessionManager{
-		cfg:       cfg,
-		state:     r.state,
-		batcher:   r.batcher,
-		restores:  r.restores,
-		transport: r.transport,
-		ended:     make(chan struct{}, 1),
+		cfg:      cfg,
+		state:    r.state,
+		batcher:  r.batcher,
+		restores: r.restores,
+		ended:    make(chan struct{}, 1),
 	}
 	r.disk = &DiskReserve{cfg: cfg, stores: r.stores, timing: r.timing, foundShort: make(chan struct{}, 1)}
 	r.snapshotter = &snapshotter{
@@ -304,14 +300,13 @@ func (r *Replica) connectBackgroundWork() {
 // connectTransport creates the raft transport, and hands it to the components that were created before it.
 func (r *Replica) connectTransport() (err error) {
 	r.exits = &exitDetector{
-		ctx:      r.ctx,
-		cfg:      &r.cfg,
-		raft:     &r.raft,
-		timing:   r.timing,
-		roster:   r.roster,
-		stores:   r.stores,
-		handover: r.handover,
-		wg:       &r.wg,
+		ctx:    r.ctx,
+		cfg:    &r.cfg,
+		raft:   &r.raft,
+		timing: r.timing,
+		roster: r.roster,
+		stores: r.stores,
+		wg:     &r.wg,
 	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
 		LocalID:          members.ServerID(r.cfg.ID),
@@ -321,7 +316,6 @@ func (r *Replica) connectTransport() (err error) {
 		CheckPeer:        r.peers.CheckPeer,
 		CheckCampaign:    r.campaigns.Check,
 		CheckAppend:      r.handover.checkAppend,
-		CheckPreVote:     r.handover.checkPreVote,
 		CurrentTerm:      r.raft.term,
 		Servers:          r.raft.servers,
 		Log:              r.stores.log,
@@ -347,8 +341,8 @@ func (r *Replica) connectTransport() (err error) {
 // admit checks each raft request that arrives. raft keeps running while the disk has stalled, but this member must not
 // appear to be available.
 func (r *Replica) admit(ctx context.Context, from *link.Link, class raftrpc.Class, sender raft.RPCHeader) error {
-	if r.timing.Stalled() {
-		return timing.ErrStalled
+	if r.timing.Withdrawn() {
+		return timing.ErrDiskOverdue
 	}
 	return r.peers.Admit(ctx, from, class, sender)
 }
@@ -412,7 +406,7 @@ func (r *Replica) Done() <-chan struct{} { return r.state.stop }
 // log and the peer port. The member remains in the cluster.
 func (r *Replica) Close() error {
 	r.stopOnce.Do(func() {
-		if r.timing.Stalled() {
+		if r.timing.Overdue() {
 			r.warnf("the disk is not responding, so the shutdown cannot finish until it does; it is safe to kill the process")
 		}
 		r.cancel()

@@ -5,8 +5,9 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
-	"holdfast/transport/raftrpc"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,6 +18,16 @@ type leadership struct {
 	session kernel.ClockSession
 	// When the session's opening entry was encoded; elapsed time is measured from here with the monotonic clock.
 	sealedAt time.Time
+	// timing measures the leader's disk, and overdueBefore is its OverdueTime at sealedAt.
+	timing        *timing.Monitor
+	overdueBefore time.Duration
+}
+
+// elapsed returns the cluster time since the session was opened. It omits the time in which the leader's disk was overdue,
+// because clients could not renew their leases then.
+func (l *leadership) elapsed(now time.Time) clustertime.Time {
+	overdue := l.timing.OverdueTime() - l.overdueBefore
+	return clustertime.Time(max(now.Sub(l.sealedAt)-overdue, 0))
 }
 
 // logAppender appends entries to the log of a leader.
@@ -30,13 +41,12 @@ type logAppender interface {
 
 // sessionManager performs the leader's background work: clock sessions, key expiry and restore supervision.
 type sessionManager struct {
-	cfg       *Config
-	state     *state
-	batcher   *batcher
-	restores  *restoreSupervisor
-	transport *raftrpc.Transport
-	ended     chan struct{}  // signals that another clock session must be opened
-	opening   sync.WaitGroup // goroutines waiting for a session's opening entry
+	cfg      *Config
+	state    *state
+	batcher  *batcher
+	restores *restoreSupervisor
+	ended    chan struct{}  // signals that another clock session must be opened
+	opening  sync.WaitGroup // goroutines waiting for a session's opening entry
 }
 
 // reopen makes a leader open a new clock session. It has no effect on a follower.
@@ -50,11 +60,9 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	tick.Stop()
 	defer tick.Stop() // it may be running again by then
 
-	stalledInTerm := false // stays set after the disk recovers, until leadership changes
 	for {
 		select {
 		case isLeader := <-notify:
-			stalledInTerm = false
 			if isLeader {
 				tick.Reset(m.cfg.Tick)
 				m.openSession(rf)
@@ -65,16 +73,10 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 		case <-m.ended:
 			// Reopen only if the session would change, because reopening delays cluster time. Compare with the
 			// batcher's session: after a restore, the state may still have an earlier leader's session.
-			leading := rf.State() == raft.Leader && !stalledInTerm
-			if leading && m.batcher.session() != m.nextSession(rf) {
+			if rf.State() == raft.Leader && m.batcher.session() != m.nextSession(rf) {
 				m.openSession(rf)
 			}
 		case <-tick.C:
-			if stalledInTerm || rf.timing.Stalled() {
-				stalledInTerm = true
-				m.resign(rf)
-				continue
-			}
 			if rf.State() == raft.Leader && !m.batcher.isLeading() {
 				// The opening entry failed, although this member is still the leader.
 				m.openSession(rf)
@@ -90,19 +92,6 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	}
 }
 
-// resign ends the term of a leader whose disk has stalled. It rejects new commands immediately, and starts an election
-// once raft can continue. Clients cannot renew their leases during a stall, and a new clock session keeps that time
-// from counting against them. Otherwise a sole voter, which never loses its quorum, would expire them all.
-func (m *sessionManager) resign(rf *raftInstance) {
-	m.batcher.setLeadership(nil)
-	if rf.timing.Stalled() {
-		return
-	}
-	if err := m.transport.StartElection(func() bool { return rf.State() == raft.Leader }); err != nil {
-		m.cfg.Log.WarnRecurring("cannot step down after a disk stall", err) // the next tick tries again
-	}
-}
-
 // nextSession returns the clock session that the leader should open.
 func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
 	return kernel.ClockSession{Term: rf.CurrentTerm(), ArchiveRestores: m.state.clockSession().ArchiveRestores}
@@ -114,7 +103,7 @@ func (m *sessionManager) openSession(rf *raftInstance) {
 	// Pause, because ApplyLog can block. A command sealed in the old session during that time would expire early.
 	resume := m.batcher.pause()
 	defer resume()
-	l := &leadership{raft: rf, session: m.nextSession(rf)}
+	l := &leadership{raft: rf, session: m.nextSession(rf), timing: rf.timing, overdueBefore: rf.timing.OverdueTime()}
 	l.sealedAt = time.Now()
 	if rf.LastIndex() > rf.CommitIndex()+1 { // +1 for the no-op entry that raft appends in each term
 		m.cfg.notifyReached(ProbeUncommittedTail)

@@ -9,7 +9,6 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
-	"holdfast/node/internal/wait"
 	"holdfast/transport"
 	"holdfast/transport/latency"
 	"holdfast/transport/peer"
@@ -28,10 +27,10 @@ type Status struct {
 	// Started is when this member started. LeaderSince is when it first observed the current leader, or zero if there
 	// is no leader.
 	Started, LeaderSince time.Time
-	// Ready reports whether this member serves reads and writes.
+	// Ready reports whether this member accepts requests, as [Replica.Ready] does.
 	Ready bool
-	// Stalled reports whether this member is waiting for a disk that does not respond.
-	Stalled bool
+	// DiskOverdue reports whether this member is waiting for a disk that does not respond.
+	DiskOverdue bool
 	// Diverged reports whether members have different states at the same log index, with no majority.
 	Diverged bool
 }
@@ -41,22 +40,21 @@ func (r *Replica) Status() Status {
 	rf := r.currentRaft()
 	_, leader := rf.LeaderWithID()
 	s := Status{
-		ID:        r.cfg.ID,
-		ClusterID: r.cfg.ClusterID,
-		Name:      r.cfg.Name,
-		LeaderID:  members.MemberID(leader),
-		State:     strings.ToLower(rf.State().String()),
-		Term:      rf.CurrentTerm(),
-		Applied:   kernel.LogIndex(r.state.appliedIndex.Load()),
-		Commit:    kernel.LogIndex(rf.CommitIndex()),
-		Started:   r.started,
-		Ready:     r.gate.checkServing() == nil,
-		Diverged:  r.auditor.Diverged(),
+		ID:          r.cfg.ID,
+		ClusterID:   r.cfg.ClusterID,
+		Name:        r.cfg.Name,
+		LeaderID:    members.MemberID(leader),
+		State:       strings.ToLower(rf.State().String()),
+		Term:        rf.CurrentTerm(),
+		Applied:     kernel.LogIndex(r.state.appliedIndex.Load()),
+		Commit:      kernel.LogIndex(rf.CommitIndex()),
+		Started:     r.started,
+		Ready:       r.gate.checkServing() == nil,
+		DiskOverdue: r.timing.Overdue(),
+		Diverged:    r.auditor.Diverged(),
 	}
-	if r.timing.Stalled() {
+	if r.timing.Withdrawn() {
 		s.State = "follower" // raft cannot step down until the disk responds
-		s.Ready = false
-		s.Stalled = true
 	}
 	if leader != "" {
 		s.LeaderSince = r.leader.lastChange()
@@ -69,13 +67,6 @@ func (r *Replica) Leader() (id, term uint64) {
 	rf := r.currentRaft()
 	_, leader := rf.LeaderWithID()
 	return members.MemberID(leader), rf.CurrentTerm()
-}
-
-// Leaderless reports whether this member knows no leader, and has had no contact with one for an election timeout.
-// raft also counts granting a vote and stepping down as contact. A member that has just started is not leaderless yet.
-func (r *Replica) Leaderless() bool {
-	leader, _ := r.Leader()
-	return leader == 0 && time.Since(wait.Later(r.opened, r.currentRaft().LastContact())) >= r.timing.ElectionTimeout()
 }
 
 // Servers returns the voters and learners in the latest configuration.
@@ -92,11 +83,11 @@ func (r *Replica) Voters() []members.Peer {
 func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
 
 // RequestTimeout returns the maximum time that a request waits for the cluster.
-func (r *Replica) RequestTimeout() time.Duration { return requestTimeout(r.timing.ElectionTimeout()) }
+func (r *Replica) RequestTimeout() time.Duration { return r.Assessment().Timeouts.Request }
 
 // Latency returns the duration of the slowest kind of step on this member or its peers: a disk write, a round trip, or
 // a wait for the CPU.
-func (r *Replica) Latency() time.Duration { return r.timing.Latency() }
+func (r *Replica) Latency() time.Duration { return r.Assessment().Latency }
 
 // Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
 // they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are

@@ -33,7 +33,7 @@ var releaseMethod = peer.Method[uint64, struct{}]{Service: members.Service, Name
 // After an error the member can still be closed, and the others then elect a leader as they do after a crash.
 func (r *Replica) StepDown() error {
 	rf := r.currentRaft()
-	if rf.State() != raft.Leader || len(r.Voters()) < 2 || r.timing.Stalled() {
+	if rf.State() != raft.Leader || len(r.Voters()) < 2 || r.timing.Overdue() {
 		return nil
 	}
 	ctx, cancel := latency.WithTimeout(r.ctx, stepDownTimeouts*r.timing.ElectionTimeout())

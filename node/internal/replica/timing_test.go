@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
 	"holdfast/wal/durable"
@@ -100,7 +102,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	time.Sleep(time.Minute)
 	for range 20 {
 		time.Sleep(delay / 2)
-		require.NotEmpty(t, c.live[0].timing.Warnings(), "the warning of an idle member is steady")
+		require.NotEmpty(t, c.live[0].Assessment().Warnings(), "the warning of an idle member is steady")
 	}
 	for _, r := range c.live {
 		_, err := r.Propose(context.Background(), Unprivileged(), set("/k", "second"))
@@ -118,7 +120,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	c.eventually("healthy", func() bool { return c.live[0].Health().Report().State == health.Healthy })
 }
 
-// A stall of all disks makes the members step down and report it. They continue afterward.
+// A stall of all disks that outlasts a request makes the members step down and report it. They continue afterward.
 func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const stall = 20 * time.Second
@@ -129,10 +131,11 @@ func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 		_, err := leader.Propose(context.Background(), Unprivileged(), set("/k", "1"))
 		require.ErrorIs(t, err, ErrUnknown)
 
+		c.eventually("the leader withdraws", leader.timing.Withdrawn)
 		status := leader.Status()
 		assert.Equal(t, "follower", status.State)
 		assert.Zero(t, status.LeaderID)
-		assert.False(t, status.Ready)
+		assert.True(t, status.DiskOverdue)
 		report := leader.Health().Report()
 		assert.Equal(t, health.Unhealthy, report.State)
 		assert.Contains(t, report.Message(), "the disk is not responding")
@@ -157,17 +160,19 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 		disks := newSlowDisks(t)
 		c := newCluster(t, 1, defaultTiming)
 		r := c.live[0]
+		term := r.Status().Term
 		c.propose(r, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 10})
 		disks.set("", stall)
-		c.eventually("a stall", func() bool { return r.Status().Stalled })
+		c.eventually("a stall", func() bool { return r.Status().DiskOverdue })
 		disks.set("", 0)
 		time.Sleep(stall)
 		c.put(r, "/k", "1")
 		assert.Equal(t, DefaultElectionTimeout, r.timing.ElectionTimeout())
 		assert.Equal(t, "held", value(r.localView(), "/lock"))
-		term := r.Status().Term
+		clock := r.Applied().Clock
+		assert.WithinDuration(t, time.Now(), time.Unix(0, clock.UnixNano(clock.Now)), time.Second, "expiration times stay correct")
 		c.eventually("expiry", func() bool { return value(r.localView(), "/lock") != "held" })
-		assert.Equal(t, term, r.Status().Term, "the leader resigns only once")
+		assert.Equal(t, term, r.Status().Term, "a sole voter never yields")
 	})
 }
 
@@ -186,10 +191,10 @@ func TestClusterContinuesWhenOneDiskStalls(t *testing.T) {
 				require.ErrorIs(t, err, ErrUnknown)
 				c.put(other, "/k", "2")
 				c.eventually("a warning", reports(other, "the disk is not responding"))
-				require.False(t, stalled.Status().Ready)
+				require.ErrorIs(t, stalled.Assess().NotReady, timing.ErrDiskOverdue)
 
 				disks.set("", 0)
-				c.eventually("ready", func() bool { return stalled.Status().Ready })
+				c.eventually("ready", func() bool { return stalled.Assess().NotReady == nil })
 				c.put(stalled, "/k", "3")
 			})
 		})
@@ -292,7 +297,7 @@ func TestSlowLeaderDoesNotIncreaseFollowerTimeout(t *testing.T) {
 		c.put(leader, "/k", "1")
 		c.put(leader, "/k", "2")
 		c.eventually("a slow leader", func() bool { return follower.Latency() == delay })
-		assert.Equal(t, DefaultElectionTimeout, follower.timing.FollowerTimeout())
+		assert.Equal(t, DefaultElectionTimeout, follower.Assessment().Timeouts.Follower)
 		disks.set("", 0)
 	})
 }
@@ -327,7 +332,7 @@ func testElectionWithSlowVoters(t *testing.T, size int) {
 	c.put(fast, "/k", "3") // the slow voters lack this entry, and cannot win
 	disks[lead].set(leader.cfg.Dir, hang)
 	leader.batcher.expire()
-	c.eventually("a stall", leader.timing.Stalled)
+	c.eventually("a stall", leader.timing.Overdue)
 	c.memory.HealAll()
 
 	time.Sleep(time.Minute)
@@ -362,7 +367,7 @@ func TestStallDoesNotEndLaterTerm(t *testing.T) {
 		r := c.live[c.leader()]
 		disks.set(r.cfg.Dir, 10*time.Second)
 		r.batcher.expire()
-		c.eventually("a stall", r.timing.Stalled)
+		c.eventually("a stall", r.timing.Overdue)
 		disks.set("", 0)
 		time.Sleep(15 * time.Second)
 		c.eventually("reelected", func() bool {
@@ -372,5 +377,66 @@ func TestStallDoesNotEndLaterTerm(t *testing.T) {
 		term := r.Status().Term
 		time.Sleep(3 * r.cfg.Tick)
 		require.Equal(t, term, r.Status().Term)
+	})
+}
+
+// The followers' disks may stall just after they have synced the entry that the leader is waiting for.
+func TestSharedStallIsOnlyDelay(t *testing.T) {
+	for _, size := range []int{1, 2, 3, 5} {
+		t.Run(fmt.Sprintf("%d members", size), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				const stall = 6 * time.Second
+				disks := newSlowDisks(t)
+				c := newCluster(t, size, defaultTiming)
+				leader := c.live[c.leader()]
+				term := leader.Status().Term
+				c.propose(leader, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 3})
+				var requests sync.WaitGroup
+				for _, dir := range []string{leader.cfg.Dir, ""} {
+					disks.set(dir, stall)
+					for _, r := range c.live {
+						requests.Go(func() { assert.NoError(t, senders["write"](t.Context(), r)) })
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				disks.set("", 0)
+				requests.Wait()
+				time.Sleep(leader.cfg.Tick)
+				assert.Equal(t, "held", value(leader.localView(), "/lock"))
+				assert.Equal(t, term, leader.Status().Term)
+			})
+		})
+	}
+}
+
+// The followers have the write that was in flight, so its client receives a result.
+func TestLeaderYieldsToVotersThatHaveSynced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, follower := c.live[i], c.live[(i+1)%3]
+		disks.set(leader.cfg.Dir, time.Minute)
+		assert.NoError(t, senders["write"](t.Context(), follower))
+		assert.False(t, leader.Assess().DiskStalled, "the leader has yielded before the request timeout")
+		disks.set("", 0)
+		time.Sleep(2 * time.Minute)
+	})
+}
+
+// raft's main loop syncs a configuration before it is sent, so no follower gets ahead.
+func TestLeaderYieldsWhileRaftIsBlocked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, follower := c.live[i], c.live[(i+1)%3]
+		disks.set(leader.cfg.Dir, time.Minute)
+		leader.currentRaft().AddNonvoter("9", "n9:2380", 0, 0)
+		c.put(follower, "/k", "v")
+		assert.True(t, leader.timing.Withdrawn())
+		assert.Zero(t, leader.Status().LeaderID)
+		disks.set("", 0)
+		time.Sleep(2 * time.Minute)
 	})
 }

@@ -1,5 +1,5 @@
-// Package timing adapts a member's timeouts to the speed of its disk, its CPU and its peers.
+// Package timing decides how long a member waits, and whether it is well.
 //
-// A [Monitor] measures the three, derives the election timeout from the slowest, detects a disk that has stopped
-// responding, and describes these problems for the log and for health reports.
+// All rules are in assess.go: [Assess] is a pure function from measured [Facts] to timeouts, readiness and warnings. A
+// [Monitor] measures the disk and the CPU, and publishes the current [Assessment].
 package timing

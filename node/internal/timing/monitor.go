@@ -2,36 +2,19 @@ package timing
 
 import (
 	"context"
-	"errors"
+	"math/rand/v2"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/internal/logs"
-	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/transport/latency"
-	"holdfast/transport/link"
 	"holdfast/wal/durable"
 )
 
-// Timeouts in multiples of the latency, which is the duration of the slowest kind of step: a disk write, a round trip,
-// or a wait for the CPU.
 const (
-	// electionLatencies covers an election: two writes on the candidate, two on a voter, and a round trip.
-	electionLatencies = 5
-	// followerLatencies covers the longest silence of a working candidate or leader: the candidate's two writes between
-	// its pre-vote and its vote request, and a round trip.
-	followerLatencies = 3
-	// transferLatencies covers either phase of a leadership transfer: the requests that bring the successor up
-	// to date, and its writes.
-	transferLatencies = 10
-)
-
-const (
-	// stallDelay is how long a write can be overdue before the member reports that it is not ready.
-	stallDelay = 500 * time.Millisecond
 	// sampleIdleFactor is how long a slow disk must be idle before it is sampled, in multiples of its last write's
 	// duration.
 	sampleIdleFactor = 4
@@ -39,192 +22,123 @@ const (
 	sampleFile = "probe"
 )
 
-// DefaultElectionTimeout is the default for Config.ElectionTimeout.
-const DefaultElectionTimeout = 500 * time.Millisecond
-
 // Config configures a [Monitor].
 type Config struct {
 	// ElectionTimeout is the minimum election timeout.
 	ElectionTimeout time.Duration
 	// Dir is a directory on the disk that holds the log.
 	Dir string
-	// Links measures the links to the peers that the timeouts must allow for. It must not block.
-	Links func() Links
-	Log   *logs.Logger
+	// Cluster returns the current facts. It must not block, and is also called on raft's goroutine.
+	Cluster func() Cluster
+	Log     *logs.Logger
 }
 
-// Links holds measurements of the working links to the peers for which a member waits.
-type Links struct {
-	// Election covers the voters whose votes the member would need.
-	Election []link.Measurement
-	// Replication covers the member's leader, or its followers.
-	Replication []link.Measurement
-}
-
-// networkDominates reports whether the latency of a link is due to the network, rather than to the peer's disk or CPU.
-// The margin is wide, because the figure that a slow peer reports lags behind.
-func networkDominates(l link.Measurement) bool { return max(l.Latency, l.RoundTrip) > 3*l.PeerLatency }
-
-// Raft is the member's current raft instance.
-type Raft interface {
-	// Voters returns the voters of the latest configuration, or nil while raft is starting.
-	Voters() []members.Peer
-	// UpdateTimeouts passes the monitor's current timeouts to raft, unless raft is still starting.
-	UpdateTimeouts()
-}
-
-// Monitor adapts this member's timeouts to its disk, its CPU and its peers.
-//
-// Config.ElectionTimeout is a minimum, which suits fast machines. On slow ones an election would never finish within
-// it, so the timeouts grow with the measured latency, and shrink with it. Growing them after every failed election
-// would be simpler. But then a partition would delay the election that follows it, and nothing would show when it is
-// safe to shrink them again.
+// Monitor collects a member's [Facts], and publishes their [Assessment]. Its methods are safe for concurrent use.
 type Monitor struct {
-	cfg  Config
-	raft Raft
+	cfg     Config
+	disk    diskMonitor
+	cpu     latency.Estimator // how late the goroutine of Run wakes up
+	current atomic.Pointer[Assessment]
 
-	disk diskMonitor
-	cpu  latency.Estimator // how late the goroutine of Run wakes up
-
-	// Update caches three latencies. local covers the disk and the CPU, and overall also covers the peers. heartbeats is
-	// like overall, but omits the disk and the CPU of a leader that an election could do without.
-	local, overall, heartbeats atomic.Int64
-	// updateMu keeps an update for raft's previous role from overwriting a later update.
-	updateMu sync.Mutex
+	// mu also keeps an update for raft's previous role from overwriting a later update.
+	mu        sync.Mutex
+	role      Role
+	leader    uint64
+	changedAt time.Time // when role or leader last changed
 }
 
-// NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
-func NewMonitor(cfg Config, raft Raft) *Monitor { return &Monitor{cfg: cfg, raft: raft} }
-
-// MeasureWrite runs a disk write that replication or an election waits for, and records its duration.
-func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure(write) }
-
-// Writing reports whether a disk write is in progress.
-func (m *Monitor) Writing() bool { return m.disk.oldestWriteAge() > 0 }
-
-// SlowWrite reports whether the current or the last disk write has taken more than two election timeouts, and at least
-// a second. It also returns that duration, up to [latency.Max].
-func (m *Monitor) SlowWrite() (took time.Duration, isSlow bool) {
-	limit := 2 * max(m.cfg.ElectionTimeout, DefaultElectionTimeout)
-	took = m.disk.oldestWriteAge()
-	// The last write must not count forever, because an idle disk is measured again only if it is consistently slow.
-	last := m.disk.writes.Last()
-	isRecent := time.Since(last.End) < latency.Max
-	isConsistentlySlow := m.LocalLatency() >= min(limit, latency.Max)
-	if took > 0 || isRecent || isConsistentlySlow {
-		took = max(took, last.Took)
-	}
-	return min(took, latency.Max), took > limit
+// NewMonitor returns a monitor that has no measurements yet.
+func NewMonitor(cfg Config) *Monitor {
+	m := &Monitor{cfg: cfg, changedAt: time.Now()}
+	m.current.Store(new(Assess(cfg.ElectionTimeout, Facts{})))
+	return m
 }
 
-// CandidateDelay returns a delay that is long enough for one candidate to complete an election.
-func (m *Monitor) CandidateDelay() time.Duration {
-	return max(m.cfg.ElectionTimeout/4, followerLatencies*m.Latency())
-}
+// Current returns the result of the last Update.
+func (m *Monitor) Current() *Assessment { return m.current.Load() }
 
-// LocalLatency returns the latency of this member's disk and CPU.
-func (m *Monitor) LocalLatency() time.Duration { return time.Duration(m.local.Load()) }
-
-// TypicalLocalLatency is like LocalLatency, but ignores occasional slow operations, and has no upper limit.
-func (m *Monitor) TypicalLocalLatency() time.Duration {
+// Update assesses the current facts, and publishes the result. Call it whenever the role or the leader changes.
+func (m *Monitor) Update() *Assessment {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	cluster := m.cfg.Cluster()
 	now := time.Now()
-	return max(m.disk.writes.Typical(now), m.cpu.Typical(now))
-}
-
-// Latency returns the highest latency of this member and of Config.Links.
-func (m *Monitor) Latency() time.Duration { return time.Duration(m.overall.Load()) }
-
-// ElectionTimeout returns the current election timeout. It also bounds most calls to other members.
-func (m *Monitor) ElectionTimeout() time.Duration {
-	return max(m.cfg.ElectionTimeout, electionLatencies*m.Latency())
-}
-
-// TransferTimeout returns how long a leader waits for its successor to accept a transfer, and then to campaign.
-func (m *Monitor) TransferTimeout() time.Duration {
-	return max(m.cfg.ElectionTimeout, transferLatencies*m.Latency())
-}
-
-// raisesTimeout reports whether a latency raises the election timeout.
-func (m *Monitor) raisesTimeout(d time.Duration) bool {
-	return electionLatencies*d > m.cfg.ElectionTimeout
-}
-
-// IsSlow reports whether a latency needs an operator's attention. A very short election timeout is raised much sooner.
-func (m *Monitor) IsSlow(d time.Duration) bool {
-	return m.raisesTimeout(d) && electionLatencies*d > DefaultElectionTimeout
-}
-
-// overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative
-// if no write is overdue. Two election timeouts are always allowed, so that one slow sync does not cost the leadership.
-func (m *Monitor) overdue() time.Duration {
-	return m.disk.oldestWriteAge() - max(2*m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
-}
-
-// ErrStalled is the reason why a member with a hung disk neither sends nor accepts heartbeats.
-var ErrStalled = errors.New("the member's disk is not responding")
-
-// CheckAppend returns an error if a write is overdue, which makes a leader stop sending heartbeats.
-//
-// Heartbeats do not need the disk. A leader would otherwise keep suppressing elections, and block all writes
-// (hashicorp/raft#503).
-func (m *Monitor) CheckAppend() error {
-	if m.overdue() > 0 {
-		return ErrStalled
+	if cluster.Role != m.role || cluster.Leader != m.leader {
+		m.role = cluster.Role
+		m.leader = cluster.Leader
+		m.changedAt = now
 	}
-	return nil
+	a := Assess(m.cfg.ElectionTimeout, Facts{
+		Cluster:      cluster,
+		SinceChange:  now.Sub(m.changedAt),
+		Disk:         summarize(&m.disk.writes, now),
+		CPU:          summarize(&m.cpu, now),
+		PendingWrite: m.disk.oldestWriteAge(),
+		Dir:          m.cfg.Dir,
+	})
+	m.current.Store(&a)
+	return &a
 }
 
-// Stalled reports whether the disk has stopped responding. raft's main goroutine may then be blocked, so the role and
-// the leader that raft reports can be out of date. The member continues when the write returns.
-func (m *Monitor) Stalled() bool { return m.overdue() > stallDelay }
+func summarize(e *latency.Estimator, now time.Time) Latency {
+	return Latency{Estimate: e.Estimate(now), Typical: e.Typical(now), Last: e.Last().Took}
+}
 
-// Run measures the CPU, updates the timeouts and logs problems until ctx is done.
-func (m *Monitor) Run(ctx context.Context) {
-	interval := m.cfg.ElectionTimeout / 2
+// Run measures the CPU and logs problems until ctx is done. About twice per election timeout it calls tick, which must call
+// Update and must not block.
+func (m *Monitor) Run(ctx context.Context, tick func()) {
 	for {
+		// Followers campaign at a tick, so equal intervals would cause split votes.
+		interval := m.cfg.ElectionTimeout/4 + rand.N(m.cfg.ElectionTimeout/2)
 		due := time.Now().Add(interval)
 		if !wait.Sleep(ctx, interval) {
 			return
 		}
 		m.cpu.Observe(due, time.Now())
-		m.raft.UpdateTimeouts()
-		m.logProblems()
-	}
-}
-
-// Update recomputes the cached latencies.
-func (m *Monitor) Update() {
-	m.updateMu.Lock()
-	defer m.updateMu.Unlock()
-	now := time.Now()
-	local := max(m.disk.writes.Estimate(now), m.cpu.Estimate(now))
-	links := m.cfg.Links()
-	heartbeats := local
-	for _, l := range links.Election {
-		heartbeats = max(heartbeats, l.Latency)
-	}
-	overall := heartbeats
-	for _, l := range links.Replication {
-		overall = max(overall, l.Latency)
-		if networkDominates(l) {
-			heartbeats = max(heartbeats, l.Latency)
+		tick()
+		for _, p := range m.Current().Problems {
+			if p.Detail != "" {
+				m.cfg.Log.WarnRecurring(p.Summary, p.Detail)
+			} else if p.Over {
+				m.cfg.Log.Recovered(p.Summary, p.Recovery)
+			}
 		}
 	}
-	m.heartbeats.Store(int64(heartbeats))
-	m.local.Store(int64(local))
-	m.overall.Store(int64(overall))
 }
 
-// FollowerTimeout returns how long a follower waits for its leader. A leader that is too short of CPU time to send
-// heartbeats is also too slow to hand over, so the followers replace it if they are faster.
-func (m *Monitor) FollowerTimeout() time.Duration {
-	return max(m.cfg.ElectionTimeout, followerLatencies*time.Duration(m.heartbeats.Load()))
+// ElectionTimeout returns the current value of Timeouts.Election.
+func (m *Monitor) ElectionTimeout() time.Duration { return m.Current().Timeouts.Election }
+
+// TypicalLocalLatency is like Assessment.LocalLatency, but ignores occasional slow operations, and has no upper limit.
+func (m *Monitor) TypicalLocalLatency() time.Duration {
+	now := time.Now()
+	return max(m.disk.writes.Typical(now), m.cpu.Typical(now))
+}
+
+// MeasureWrite runs a disk write that replication or an election waits for, and records its duration.
+func (m *Monitor) MeasureWrite(write func() error) error {
+	return m.disk.measure(m.Current().Timeouts.Write, write)
+}
+
+// Writing reports whether a disk write is in progress.
+func (m *Monitor) Writing() bool { return m.disk.oldestWriteAge() > 0 }
+
+// Overdue reports whether a disk write has exceeded Timeouts.Write at this moment.
+func (m *Monitor) Overdue() bool { return m.disk.oldestWriteAge() > m.Current().Timeouts.Write }
+
+// OverdueTime returns the total time by which disk writes have exceeded Timeouts.Write. It never decreases.
+func (m *Monitor) OverdueTime() time.Duration { return m.disk.overdueTime() }
+
+// Withdrawn is like Assessment.Withdrawn, but ends as soon as the write returns.
+func (m *Monitor) Withdrawn() bool {
+	a := m.Current()
+	return a.Withdrawn && m.disk.oldestWriteAge() > a.Timeouts.Request
 }
 
 // sampleDisk measures a small write. A failure is not fatal, because the file holds no data.
 func (m *Monitor) sampleDisk() {
 	path := filepath.Join(m.cfg.Dir, sampleFile)
-	err := m.disk.measure(func() error { return durable.WriteFile(path, []byte("\n")) })
+	err := m.MeasureWrite(func() error { return durable.WriteFile(path, []byte("\n")) })
 	if err != nil {
 		m.cfg.Log.WarnRecurring("cannot measure the disk latency", err)
 	}
@@ -234,7 +148,7 @@ func (m *Monitor) sampleDisk() {
 // SampleDiskAtStart measures the disk before the first election. An estimate needs two slow writes.
 func (m *Monitor) SampleDiskAtStart() {
 	m.sampleDisk()
-	if m.raisesTimeout(m.disk.writes.Last().Took) {
+	if m.Current().IsSlow(m.disk.writes.Last().Took) {
 		m.sampleDisk()
 	}
 }
@@ -242,11 +156,11 @@ func (m *Monitor) SampleDiskAtStart() {
 // SampleDiskWhileSlow measures a slow disk whenever it is idle, until ctx is done. An idle member would otherwise
 // not notice that its disk has recovered.
 func (m *Monitor) SampleDiskWhileSlow(ctx context.Context) {
-	for wait.Tick(ctx, m.cfg.ElectionTimeout) {
+	for wait.Tick(ctx, m.cfg.ElectionTimeout/2) {
 		last := m.disk.writes.Last()
 		minIdle := sampleIdleFactor * min(last.Took, latency.Max)
-		idle := m.disk.oldestWriteAge() == 0 && time.Since(last.End) >= minIdle
-		if idle && m.raisesTimeout(m.disk.writes.Estimate(time.Now())) {
+		idle := !m.Writing() && time.Since(last.End) >= minIdle
+		if idle && m.Current().IsSlow(m.disk.writes.Estimate(time.Now())) {
 			m.sampleDisk()
 		}
 	}

@@ -20,7 +20,7 @@ const (
 	defaultPeerURL         = "http://127.0.0.1:2380"
 	DefaultOpsURL          = "http://127.0.0.1:4200"
 	defaultHeartbeatMillis = 100
-	defaultElectionMillis  = 500
+	defaultElectionMillis  = 1000
 	defaultSnapshotCount   = 100_000
 )
 

@@ -166,7 +166,7 @@ func (p *optionParser) options() Options {
 	o.Schedule = p.scheduleOptions(&o)
 	p.tlsOptions(&o)
 	p.peerTLSOptions(&o)
-	if !cmd.IsSet("election-timeout") { // etcd's default is longer, so it accepts a longer interval on its own
+	if !cmd.IsSet("election-timeout") { // a long interval on its own is a harmless variation
 		o.ElectionTimeout = max(o.ElectionTimeout, min(minElectionHeartbeats*o.HeartbeatInterval, maxElection))
 	}
 	p.checkTimes(&o)

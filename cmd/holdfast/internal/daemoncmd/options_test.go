@@ -48,7 +48,7 @@ func TestDefaultIsSingleMemberOnLoopback(t *testing.T) {
 		InitialClusterState: "new",
 		InitialClusterToken: "holdfast-cluster",
 		HeartbeatInterval:   100 * time.Millisecond,
-		ElectionTimeout:     500 * time.Millisecond,
+		ElectionTimeout:     time.Second,
 		MaxClockOffset:      10 * time.Second,
 		LogLevel:            hclog.Info,
 		LogFormat:           "text",
@@ -135,12 +135,11 @@ func TestFlagsOverrideEnvironmentAndFile(t *testing.T) {
 	assert.Equal(t, "file", options.InitialClusterToken)
 	assert.Equal(t, 50*time.Millisecond, options.HeartbeatInterval)
 	assert.Equal(t, []string{"http://127.0.0.1:1", "http://127.0.0.1:2"}, options.ListenClientURLs)
-	assert.Equal(t, 500*time.Millisecond, options.ElectionTimeout)
+	assert.Equal(t, time.Second, options.ElectionTimeout)
 }
 
-// etcd accepts this interval with its default election timeout, which is longer.
 func TestDefaultElectionTimeoutFollowsHeartbeatInterval(t *testing.T) {
-	assert.Equal(t, time.Second, optionsOf(t, "--heartbeat-interval", "200").ElectionTimeout)
+	assert.Equal(t, 2*time.Second, optionsOf(t, "--heartbeat-interval", "400").ElectionTimeout)
 }
 
 // Every option changes the member's configuration. This catches options that are parsed but ignored.

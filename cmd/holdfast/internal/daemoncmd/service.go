@@ -197,7 +197,7 @@ func (s *service) describe() (ready bool, status string) {
 	switch {
 	case state.Diverged:
 		return true, "member states have diverged; see docs/guides/troubleshooting.md"
-	case state.Stalled:
+	case state.DiskOverdue:
 		return false, "waiting for the disk to respond"
 	case !state.Ready:
 		return false, "waiting to catch up with a leader"
