@@ -136,13 +136,8 @@ func (w *world) isMajority(machines []*machine) bool {
 		})
 		return len(voters) > 0 && 2*len(others) >= len(voters) // a new member starts with an empty configuration
 	}
-	inEffect := slices.Clone(w.configurations.candidates)
-	for _, m := range machines { // a member that lags behind still counts votes by an older configuration
-		if stored := m.configurations.stored; len(stored) > 0 {
-			inEffect = append(inEffect, stored[len(stored)-1])
-		}
-	}
-	return len(w.configurations.candidates) > 0 && len(machines) > 0 && !slices.ContainsFunc(inEffect, isMinority)
+	inEffect := w.configurations.candidates
+	return len(inEffect) > 0 && len(machines) > 0 && !slices.ContainsFunc(inEffect, isMinority)
 }
 
 // mayPersist reports whether a fault can continue in liveness mode. The other faults consist of timed steps, or are the
