@@ -52,6 +52,8 @@ type Run struct {
 	Tick time.Duration
 	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys.
 	Stalls []Stall
+	// SlowSyncs holds the intervals in which cluster time may have stopped, because the leader was waiting for its disk.
+	SlowSyncs []Stall
 	// Outages holds the intervals in which an external cause may have closed a member's client connections.
 	Outages []Outage
 	// Epoch is the true Unix time, in nanoseconds, at time 0. It is 0 if unknown or if any wall clock is badly skewed.
@@ -78,7 +80,7 @@ type Run struct {
 	Base []ListedNode
 }
 
-// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped.
+// Stall is an interval, on the history's clock, in which a clock, a disk or a process made no progress.
 type Stall struct{ From, To int64 }
 
 // Entries returns the first commit of each log index, in order, excluding snapshot restores.

@@ -25,6 +25,7 @@ type durability struct {
 // pendingEntry is a log entry that is not durable yet.
 type pendingEntry struct {
 	logEntry
+	storedAt        int64
 	isConfiguration bool
 }
 
@@ -108,7 +109,7 @@ func (p *process) checkStoring(first, last, term uint64) {
 	}
 	// A delayed request can repeat entries that a snapshot covers, and the log may reject them.
 	for index := max(first, p.last.index+1); index <= last; index++ {
-		d.pending = append(d.pending, pendingEntry{logEntry: logEntry{index: index, term: term}})
+		d.pending = append(d.pending, pendingEntry{logEntry: logEntry{index: index, term: term}, storedAt: p.Now()})
 	}
 }
 

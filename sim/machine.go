@@ -56,6 +56,7 @@ type process struct {
 	applied    bool               // has applied an entry
 	reads      map[string]arrival // the linearizable reads that have not been served; never iterated
 	unsynced   uint64             // index of the first entry that the process has not synced, or 0 before it stores any
+	syncedAt   int64              // when the last sync of the log ended
 	term       uint64             // last reported Raft term
 	last       logEntry           // last applied entry
 	logFailure string             // describes the failed log write or sync, if any

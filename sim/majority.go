@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
@@ -73,9 +74,25 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 // notedSynced records that a member has synced its log.
 func (p *process) notedSynced(text string) error {
 	last, err := strconv.ParseUint(text, 10, 64)
+	p.timeSync(p.Now())
 	p.checkSynced(last)
 	p.unsynced = last + 1
 	return err
+}
+
+// slowSync is the duration from which a leader's sync may stop cluster time. It is the shortest election timeout of any run.
+const slowSync = 200 * time.Millisecond
+
+// timeSync is called when a sync ends, and records it if it was a leader's slow sync. The cause may also be a pause or a
+// slow CPU, which the leader cannot distinguish from a slow disk.
+func (p *process) timeSync(now int64) {
+	pending := p.durable.pending
+	if len(pending) > 0 && len(p.led) > 0 && pending[len(pending)-1].term == p.led[len(p.led)-1].term {
+		if began := max(pending[0].storedAt, p.syncedAt); now-began >= int64(slowSync) {
+			p.m.w.slowSyncs = append(p.m.w.slowSyncs, jepsen.Stall{From: began, To: now})
+		}
+	}
+	p.syncedAt = now
 }
 
 // syncedHolders returns the bit mask of the machines that may have synced an entry. A process that has exited may have

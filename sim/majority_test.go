@@ -5,6 +5,7 @@ package sim
 import (
 	"testing"
 
+	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/sim/plan"
 
@@ -68,4 +69,16 @@ func TestEarlierTermEntryIsNotCommittedByMajority(t *testing.T) {
 	store(1, 4, "5 5 4")
 	r.checkMajority(r.members[0], logEntry{index: 4, term: 2})
 	assert.Len(t, r.violations, 1, "entry 5 has committed it")
+}
+
+func TestOnlySlowSyncsOfLeadersAreRecorded(t *testing.T) {
+	s := testNemesis(t).s
+	s.w.leader.proc.beginLeadership(1, 2)
+	for _, m := range s.members {
+		m.proc.durable.pending = []pendingEntry{{logEntry: logEntry{index: 1, term: 2}, storedAt: 1e9}}
+		for _, end := range []int64{3e9, 3.1e9, 3.4e9} {
+			m.proc.timeSync(end)
+		}
+	}
+	assert.Equal(t, []jepsen.Stall{{From: 1e9, To: 3e9}, {From: 3.1e9, To: 3.4e9}}, s.w.slowSyncs)
 }

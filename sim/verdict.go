@@ -141,6 +141,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		RecoveryLimit:  w.plan.RecoveryLimit(),
 		End:            w.Now(),
 		Stalls:         w.stalls,
+		SlowSyncs:      w.slowSyncs,
 		Outages:        w.outages,
 		Absent:         absent,
 		Clocks:         map[string][]jepsen.ClockReading{},

@@ -58,6 +58,7 @@ type world struct {
 	violations    []anomaly.Finding           // invariant violations detected by the host
 	unrecovered   []anomaly.Finding           // like violations, for liveness
 	stalls        []jepsen.Stall              // periods in which a clock was stopped
+	slowSyncs     []jepsen.Stall              // periods in which a leader waited for a slow sync
 	outages       []jepsen.Outage             // periods in which dropped client connections are expected
 	stopRequests  []stopRequested
 	onIdle        func(*process)          // called repeatedly while the clients wait for an instruction

@@ -149,6 +149,12 @@ func (r *runner) checkHistory() error {
 	run.End = r.now()
 	run.Complete = true
 	run.Rho = 0.01
+	run.SlowSyncs = slices.Clone(r.stalls)
+	for _, f := range r.result.Faults {
+		if slices.Contains([]string{"disk", "slow-disk", "pause"}, f.Nemesis) { // a pause can begin during a sync
+			run.SlowSyncs = append(run.SlowSyncs, jepsen.Stall{From: f.Start, To: f.End})
+		}
+	}
 	run.Addrs = map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {

@@ -48,8 +48,8 @@ type History struct {
 	AutoCompaction bool
 	// SmallBacklog reports whether the compacted events that watches had yet to read may have exceeded a member's limit.
 	SmallBacklog bool
-	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood
-	// still.
+	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which cluster time may have
+	// stopped, because of a member's clock or the leader's disk.
 	Rho    float64
 	Stalls []Interval
 	// Quota is the storage quota in bytes, or 0 if it is unknown.

@@ -401,7 +401,7 @@ func (c *checker) noteExpiration(l *lease) {
 }
 
 // clusterTime returns a lower bound for the cluster time that was committed between two times.
-// Cluster time advances between two writes of the same term.
+// Cluster time advances between two writes of the same term, except during stalls.
 func (c *checker) clusterTime(since, until int64) (passed int64) {
 	var term uint64
 	var reached int64 // time up to which the current term has been counted

@@ -15,14 +15,17 @@ func TestOverdueLeaseIsNeitherRenewedNorForgotten(t *testing.T) {
 		otherGrantedAt int64 // in milliseconds
 		otherRevoked   bool
 		left           int64
+		stalls         []Interval
 		want           []anomaly.Kind
 	}{
 		"merely late":             {otherGrantedAt: 2},
 		"later lease expired":     {otherGrantedAt: 4500, want: []anomaly.Kind{anomaly.LateExpiry}},
 		"later lease was revoked": {otherGrantedAt: 4500, otherRevoked: true},
 		"renewed by itself":       {otherGrantedAt: 2, left: 1, want: []anomaly.Kind{anomaly.WrongTTL}},
+		"leader's disk stalled":   {otherGrantedAt: 4500, left: 1, stalls: []Interval{{From: 1000 * milli, To: 6000 * milli}}},
 	} {
 		s := &sample{named: map[string]*Op{}}
+		s.Stalls = c.stalls
 		s.add("", 10, 1, Request{Kind: Grant, Lease: 1, TTL: 2}, Response{Lease: 1, TTL: 2})
 		s.add("", c.otherGrantedAt, 0, Request{Kind: Grant, Lease: 2, TTL: 2}, Response{Lease: 2, TTL: 2})
 		var events []Event

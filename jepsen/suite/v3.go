@@ -120,7 +120,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		h.Quota = constantQuota(r.Commits)
 		results = append(results, checkStamps(r))
 	}
-	for _, s := range r.Stalls {
+	for _, s := range slices.Concat(r.Stalls, r.SlowSyncs) {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
 	}
 	loads := snapshotLoads(r.Commits)
