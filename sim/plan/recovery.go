@@ -105,9 +105,10 @@ func (sc *scheduler) addMeasuredFaults(names []string) {
 	}
 	r := sc.seed.stream("measured faults")
 	actions := deck[string]{cards: names}
-	for range time.Duration(sc.plan.QuietAtNanos) / (2 * recovery) {
-		f := sc.add(r, specOf(actions.deal(r)), fault.Trigger{At: WarmUp, Gap: uniform(r, recovery, 2*recovery)})
-		f.For = uniform(r, recovery, 3*recovery)
+	timeout := sc.plan.Knobs.ElectionTimeout
+	for range time.Duration(sc.plan.QuietAtNanos) / (3 * timeout) {
+		f := sc.add(r, specOf(actions.deal(r)), fault.Trigger{At: WarmUp, Gap: uniform(r, timeout, 2*timeout)})
+		f.For = uniform(r, 2*timeout, 4*timeout) // long enough for a follower's randomized timer to expire
 		f.Target.Role = fault.Leader
 		if chance(r, 15) {
 			f.Target.Role = fault.Follower
