@@ -54,6 +54,8 @@ type Run struct {
 	Stalls []Stall
 	// SlowSyncs holds the intervals in which cluster time may have stopped, because the leader was waiting for its disk.
 	SlowSyncs []Stall
+	// OverdueSyncs holds disjoint intervals in which cluster time must have stopped for that reason.
+	OverdueSyncs []Stall
 	// Outages holds the intervals in which an external cause may have closed a member's client connections.
 	Outages []Outage
 	// Epoch is the true Unix time, in nanoseconds, at time 0. It is 0 if unknown or if any wall clock is badly skewed.

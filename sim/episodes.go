@@ -53,6 +53,7 @@ func (q *episodeQueue) poll() {
 	ready := timedOut || q.recovered()
 	if ready && q.readyAt <= q.lastStart {
 		q.readyAt = now
+		w.formedAt = cmp.Or(w.formedAt, now)
 	}
 	if !q.armed && now >= q.n.noFaultsUntil {
 		q.startNext(now, ready)

@@ -17,7 +17,7 @@ type Verdict string
 const (
 	VerdictOK             Verdict = "ok"
 	VerdictSafety         Verdict = "safety"         // a checker found a contradiction in the history
-	VerdictLiveness       Verdict = "liveness"       // the cluster did not recover within Plan.RecoveryLimit
+	VerdictLiveness       Verdict = "liveness"       // the cluster did not recover within Plan.RecoveryLimit, or overreacted
 	VerdictCrash          Verdict = "crash"          // a process exited unexpectedly
 	VerdictNondeterminism Verdict = "nondeterminism" // the same seed produced a different run
 	VerdictTimeout        Verdict = "timeout"        // the real-time limit expired, so the result is unknown

@@ -40,8 +40,14 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	if w.plan.RecoveryRun {
 		w.measureFailoverExpirations(run)
 	}
+	if w.plan.HarmlessRun {
+		run.OverdueSyncs = w.overdueSyncs()
+	}
 	rep.Measurements = w.measurements
 	rep.Checks = checkWithinLimit(run)
+	if w.plan.HarmlessRun {
+		rep.Checks = append(rep.Checks, w.checkHarmless(run))
+	}
 	failed := mostSevereFailure(rep.Checks)
 	late := []string(nil)
 	for _, c := range rep.Checks {
@@ -476,7 +482,7 @@ func severity(checker string) int {
 		return noFailure
 	case formedChecker:
 		return formationFailure
-	case etcdv3.ServiceChecker:
+	case etcdv3.ServiceChecker, harmlessChecker:
 		return serviceFailure
 	}
 	return safetyFailure

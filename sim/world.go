@@ -63,6 +63,7 @@ type world struct {
 	stopRequests  []stopRequested
 	onIdle        func(*process)          // called repeatedly while the clients wait for an instruction
 	onExpirations func(suite.Expirations) // receives the result of the instruction client.Expire
+	formedAt      int64                   // when the cluster was first ready for an episode, or 0
 	healedAt      int64                   // when all faults were healed, or 0
 	measurements  Measurements
 	readBackAt    int64 // when the read-back started, or 0

@@ -41,7 +41,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Name: "nodes", DefaultText: "chosen by the seed",
 			Usage: fmt.Sprintf("number of members of a static cluster, %d to %d", plan.MinNodes, plan.MaxNodes),
 		},
-		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; doubled in a fault run, and quadrupled in a recovery run"},
+		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time; doubled in a fault run, and quadrupled in a recovery or harmless run"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
 			Usage: "`NAMES` of the client workloads to run: " + strings.Join(suite.Workloads(), " ") + ", or " +
@@ -60,6 +60,7 @@ func scenarioFlags(duration time.Duration) []cli.Flag {
 			Usage: "`KIND` of goroutine scheduling in members: " + plan.ScheduleUniform + " " + plan.SchedulePriority,
 		},
 		&cli.BoolFlag{Name: "recovery", Usage: "measure recovery times, with one fault at a time, as some seeds do without this flag"},
+		&cli.BoolFlag{Name: "harmless", Usage: "inject only brief stalls, which must cause nothing but delays, as some seeds do without this flag"},
 		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built by mutants or guest --mutants"},
 		&cli.Int64Flag{
 			Name:        "ops",
@@ -154,6 +155,7 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 			s.Schedule, plan.ScheduleUniform, plan.SchedulePriority)
 	}
 	s.Recovery = c.Bool("recovery")
+	s.Harmless = c.Bool("harmless")
 	s.Mutant = c.String("mutant")
 	s.Formation = c.String("formation")
 	if known := append(plan.FormationModes(), plan.AnyFormation); c.IsSet("formation") &&

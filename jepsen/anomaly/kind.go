@@ -78,6 +78,7 @@ const (
 	Crash          Kind = "crash"
 	Panic          Kind = "panic"
 	Unavailability Kind = "unavailability"
+	Overreaction   Kind = "overreaction"
 	StalledReplica Kind = "stalled replica"
 	ResourceLeak   Kind = "resource leak"
 	HungShutdown   Kind = "hung shutdown"
@@ -147,6 +148,7 @@ var guarantees = map[Kind]string{ // never iterated
 	Crash:          "A member must not exit unless an injected fault explains the exit.",
 	Panic:          "A member must handle every request without panicking.",
 	Unavailability: "The cluster must serve requests in time while a majority is healthy.",
+	Overreaction:   "A brief stall must not fail a request, cancel a watch or cause an election.",
 	StalledReplica: "After the last fault, every member must catch up in time.",
 	ResourceLeak:   "Under a steady load, a member's use of resources must not keep growing.",
 	HungShutdown:   "A member must exit when it is stopped or removed.",

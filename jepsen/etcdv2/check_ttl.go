@@ -2,6 +2,7 @@ package etcdv2
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -118,9 +119,19 @@ func (t *ttlCheck) checkDeadline(g *loggedEvent) {
 func (t *ttlCheck) checkExpiration(v *lifetimes, set, end *loggedEvent) {
 	t.c.Operations++
 	ttl := set.Deadline - set.nowAt()
-	if o := t.causes.cause(t.run, set.Index); o != nil && end.At-o.Call < int64(float64(ttl)/(1+t.run.Rho)) {
-		t.c.Add(anomaly.PrematureExpiry, set.Key, end.At, "%s expired early, %v after %s requested a TTL of %v",
-			set.Key, jepsen.Duration(end.At-o.Call), t.run.Describe(o), jepsen.Duration(ttl)).Cite(end)
+	if o := t.causes.cause(t.run, set.Index); o != nil {
+		lived := end.At - o.Call
+		for _, s := range t.run.OverdueSyncs {
+			lived -= max(min(s.To, end.At)-max(s.From, o.Call), 0)
+		}
+		if lived < int64(float64(ttl)/(1+t.run.Rho)) {
+			f := t.c.Add(anomaly.PrematureExpiry, set.Key, end.At, "%s expired early, %v after %s requested a TTL of %v",
+				set.Key, jepsen.Duration(end.At-o.Call), t.run.Describe(o), jepsen.Duration(ttl))
+			f.Cite(end)
+			if overdue := end.At - o.Call - lived; f != nil && overdue > 0 {
+				f.Detail += fmt.Sprintf("; the leader's sync was overdue for %v of that time", jepsen.Duration(overdue))
+			}
+		}
 	}
 	if !t.exactDeadlines {
 		return

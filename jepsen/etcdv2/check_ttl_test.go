@@ -30,6 +30,10 @@ func TestTTLCheckerDetectsEarlyAndLateExpiry(t *testing.T) {
 			o.Call = o.Call + 2000*ms
 			o.Return = o.Return + 2000*ms
 		}, want: "expired early"},
+		{name: "an overdue sync counts against a key", describe: func(s *runBuilder) {
+			o := find(s, jepsen.MakeDir, jepsen.OK)
+			s.Run.OverdueSyncs = []jepsen.Stall{{From: o.Return, To: o.Return + 2000*ms}}
+		}, want: "sync was overdue"},
 		{name: "a clock jump expires all keys", describe: func(s *runBuilder) {
 			for i := range s.Run.Commits {
 				if k := &s.Run.Commits[i]; k.At > 1000*ms {

@@ -52,6 +52,8 @@ type History struct {
 	// stopped, because of a member's clock or the leader's disk.
 	Rho    float64
 	Stalls []Interval
+	// OverdueSyncs lists disjoint intervals that must not count against leases.
+	OverdueSyncs []Interval
 	// Quota is the storage quota in bytes, or 0 if it is unknown.
 	Quota int64
 	// Access, if not nil, returns the users and roles that the member of o may have used in a period, or nil if they are

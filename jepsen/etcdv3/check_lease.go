@@ -299,6 +299,9 @@ func (c *checker) earliestEnd(l *lease, at moment) (earliest int64) {
 			continue
 		}
 		end := renewal.From + int64(float64(nanoseconds(renewal.ttl))/(1+c.Rho))
+		for _, s := range c.OverdueSyncs {
+			end += max(min(s.To, at.To)-max(s.From, renewal.From), 0)
+		}
 		for _, revocation := range l.revocations {
 			if !revocation.precedes(renewal) && !at.precedes(revocation) {
 				end = min(end, revocation.From)

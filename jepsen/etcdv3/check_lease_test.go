@@ -16,16 +16,24 @@ func TestOverdueLeaseIsNeitherRenewedNorForgotten(t *testing.T) {
 		otherRevoked   bool
 		left           int64
 		stalls         []Interval
+		overdue        []Interval
 		want           []anomaly.Kind
 	}{
-		"merely late":             {otherGrantedAt: 2},
-		"later lease expired":     {otherGrantedAt: 4500, want: []anomaly.Kind{anomaly.LateExpiry}},
-		"later lease was revoked": {otherGrantedAt: 4500, otherRevoked: true},
-		"renewed by itself":       {otherGrantedAt: 2, left: 1, want: []anomaly.Kind{anomaly.WrongTTL}},
-		"leader's disk stalled":   {otherGrantedAt: 4500, left: 1, stalls: []Interval{{From: 1000 * milli, To: 6000 * milli}}},
+		"merely late":               {otherGrantedAt: 2},
+		"later lease expired":       {otherGrantedAt: 4500, want: []anomaly.Kind{anomaly.LateExpiry}},
+		"later lease was revoked":   {otherGrantedAt: 4500, otherRevoked: true},
+		"renewed by itself":         {otherGrantedAt: 2, left: 1, want: []anomaly.Kind{anomaly.WrongTTL}},
+		"leader's disk stalled":     {otherGrantedAt: 4500, left: 1, stalls: []Interval{{From: 1000 * milli, To: 6000 * milli}}},
+		"overdue sync was excluded": {otherGrantedAt: 2, overdue: []Interval{{From: 1000 * milli, To: 6000 * milli}}},
+		"overdue sync was counted": {
+			otherGrantedAt: 2,
+			overdue:        []Interval{{From: 1000 * milli, To: 7500 * milli}},
+			want:           []anomaly.Kind{anomaly.PrematureExpiry},
+		},
 	} {
 		s := &sample{named: map[string]*Op{}}
 		s.Stalls = c.stalls
+		s.OverdueSyncs = c.overdue
 		s.add("", 10, 1, Request{Kind: Grant, Lease: 1, TTL: 2}, Response{Lease: 1, TTL: 2})
 		s.add("", c.otherGrantedAt, 0, Request{Kind: Grant, Lease: 2, TTL: 2}, Response{Lease: 2, TTL: 2})
 		var events []Event

@@ -1,8 +1,10 @@
 package etcdv3
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -22,6 +24,7 @@ const (
 	errDuplicateWatch reason = "mvcc: duplicate watch ID provided on the WatchStream"
 	errTooManyWatches reason = "too many watches"
 	errUnknownService reason = "unknown service"
+	errStreamReset    reason = "RST_STREAM with error code: CANCEL"
 	errPanic          reason = "internal error; see this member's log"
 	// errUnimplemented stands for any error with the code Unimplemented.
 	errUnimplemented reason = "unimplemented"
@@ -72,6 +75,21 @@ func (o *Op) DeniedOrInvalid() bool {
 // unavailable reports whether the operation failed for a reason that another member might not have.
 func (o *Op) unavailable() bool {
 	return o.Outcome != ok && (!o.rejected() || o.failedWith(memberErrors...))
+}
+
+// Interruption returns the reason why a member failed to serve a request within timeout, or ended a watch stream. It
+// returns "" if the operation was served, or if its client stopped waiting earlier.
+func (o *Op) Interruption(timeout time.Duration) string {
+	// A member resets a stream when the client's deadline passes.
+	gaveUp := o.failedWith(errStreamReset) ||
+		strings.Contains(o.Error, context.DeadlineExceeded.Error()) || strings.Contains(o.Error, context.Canceled.Error())
+	switch {
+	case gaveUp && o.Return-o.Call < int64(timeout), o.failedWith(rpctypes.ErrRequestTooLarge):
+		return ""
+	case o.unavailable(), o.Request.Kind == Watch:
+		return o.Error
+	}
+	return ""
 }
 
 // rejectedByState reports whether the operation was rejected although it was valid and permitted, and the member was

@@ -123,6 +123,9 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 	for _, s := range slices.Concat(r.Stalls, r.SlowSyncs) {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
 	}
+	for _, s := range r.OverdueSyncs {
+		h.OverdueSyncs = append(h.OverdueSyncs, etcdv3.Interval(s))
+	}
 	loads := snapshotLoads(r.Commits)
 	reporting := map[string]bool{} // excludes client agents and real processes
 	for i := range r.Commits {

@@ -66,14 +66,14 @@ func (m Mutant) FailsTest(ctx context.Context) (bool, error) {
 
 // Focus holds values for the options of the same names in package plan. An empty field leaves the choice to the seed.
 type Focus struct {
-	Faults, Workloads []string
-	Formation         string
-	Recovery          bool
+	Faults, Workloads  []string
+	Formation          string
+	Recovery, Harmless bool
 }
 
 // IsZero reports whether the focus restricts nothing.
 func (f Focus) IsZero() bool {
-	return f.Faults == nil && f.Workloads == nil && f.Formation == "" && !f.Recovery
+	return f.Faults == nil && f.Workloads == nil && f.Formation == "" && !f.Recovery && !f.Harmless
 }
 
 // Apply sets the options that are not set yet. Without a formation, a focus selects a static cluster of three members.
@@ -89,6 +89,7 @@ func (f Focus) Apply(o *plan.Options) {
 	}
 	o.Formation = cmp.Or(o.Formation, f.Formation)
 	o.Recovery = o.Recovery || f.Recovery
+	o.Harmless = o.Harmless || f.Harmless
 	o.Nodes = cmp.Or(o.Nodes, 3)
 }
 
@@ -166,6 +167,7 @@ func parse(text []byte) (Mutant, error) {
 		Workloads: slices.Collect(strings.FieldsSeq(fields["Workloads"])),
 		Formation: fields["Formation"],
 		Recovery:  fields["Recovery"] == "true",
+		Harmless:  fields["Harmless"] == "true",
 	}
 	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Test: fields["Test"], Focus: focus, Edits: edits}, nil
 }

@@ -128,3 +128,15 @@ func TestRecoveryRunRejectsContradictingOptions(t *testing.T) {
 		assert.ErrorContains(t, o.Check(), want)
 	}
 }
+
+func TestHarmlessRunRejectsContradictingOptions(t *testing.T) {
+	for want, o := range map[string]Options{
+		"cannot be combined": {Recovery: true},
+		"static cluster":     {Formation: FormGrow},
+		"is not harmless":    {Faults: []string{"kill"}},
+	} {
+		o.Duration = MinDuration
+		o.Harmless = true
+		assert.ErrorContains(t, o.Check(), want)
+	}
+}

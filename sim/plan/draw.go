@@ -20,6 +20,9 @@ func Draw(o Options) Plan {
 	if o.IsRecoveryRun() {
 		return drawRecoveryRun(o)
 	}
+	if o.IsHarmlessRun() {
+		return drawHarmlessRun(o)
+	}
 	s := seed(o.Seed)
 	var p Plan
 	kind := o.kind()

@@ -65,7 +65,7 @@ const faultRunPercent = 63
 // IsFaultRun reports whether the seed selects a run with little traffic and many faults. It never does if the options specify
 // the traffic or the faults.
 func (o *Options) IsFaultRun() bool {
-	return !o.specifiesTrafficOrFaults() && !o.IsRecoveryRun() && seed(o.Seed).enables("fault run", faultRunPercent)
+	return !o.specifiesTrafficOrFaults() && !o.hasDefaultSettings() && seed(o.Seed).enables("fault run", faultRunPercent)
 }
 
 func (o *Options) specifiesTrafficOrFaults() bool {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +26,7 @@ const (
 type Options struct {
 	Seed uint64
 	// Duration is the virtual time during which clients send requests, from MinDuration to MaxDuration. Fault runs
-	// take twice as long; see IsFaultRun. Recovery runs take four times as long.
+	// take twice as long; see IsFaultRun. Recovery runs and harmless runs take four times as long.
 	Duration time.Duration
 	// Nodes is the number of members, from MinNodes to MaxNodes. It selects a static cluster, unless Formation is set.
 	Nodes int
@@ -43,6 +44,8 @@ type Options struct {
 	MixedVersions bool
 	// Recovery selects a recovery run; see IsRecoveryRun.
 	Recovery bool
+	// Harmless selects a harmless run; see IsHarmlessRun.
+	Harmless bool
 }
 
 // Check returns an error that identifies an invalid option.
@@ -70,7 +73,7 @@ func (o *Options) Check() error {
 			return fmt.Errorf("workload: %q; valid values: %s", name, strings.Join(suite.Workloads(), " "))
 		}
 	}
-	if err := o.checkRecovery(); err != nil {
+	if err := cmp.Or(o.checkHarmless(), o.checkRecovery()); err != nil {
 		return err
 	}
 	p := Draw(*o)

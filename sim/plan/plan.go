@@ -108,6 +108,8 @@ type Plan struct {
 	EndNanos     int64 `json:"end_at"`   // clients start no new operations after this time
 	// RecoveryRun makes each fault last until the other members have recovered from it, and measures how long that takes.
 	RecoveryRun bool `json:"recovery_run,omitempty"`
+	// HarmlessRun makes every failed request, canceled watch, lost lease and election a violation.
+	HarmlessRun bool `json:"harmless_run,omitempty"`
 	// LivenessMode heals only a majority of the members at the start of the quiet period, and the others once that
 	// majority has recovered.
 	LivenessMode bool `json:"liveness_mode,omitempty"`
@@ -203,6 +205,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.LivenessMode {
 		lines = append(lines, "liveness mode: only a majority is healed at first")
+	}
+	if p.HarmlessRun {
+		lines = append(lines, "harmless run: the faults must cause nothing but delays")
 	}
 	if p.RecoveryRun {
 		lines = append(lines, "recovery run: each fault lasts until the other members have recovered from it")

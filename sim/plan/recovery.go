@@ -36,9 +36,15 @@ func (p *Plan) IsMeasured() bool {
 //
 // A seed selects a recovery run only if the options specify nothing else.
 func (o *Options) IsRecoveryRun() bool {
-	specified := o.specifiesTrafficOrFaults() || o.Nodes != 0 || o.Formation != "" || o.MixedVersions
-	return o.Recovery || !specified && seed(o.Seed).enables("recovery run", 12)
+	return o.Recovery || !o.specifiesRun() && seed(o.Seed).enables("recovery run", 12)
 }
+
+func (o *Options) specifiesRun() bool {
+	return o.Recovery || o.Harmless || o.specifiesTrafficOrFaults() || o.Nodes != 0 || o.Formation != "" || o.MixedVersions
+}
+
+// hasDefaultSettings reports whether the plan comes from drawDefaultRun.
+func (o *Options) hasDefaultSettings() bool { return o.IsRecoveryRun() || o.IsHarmlessRun() }
 
 // checkRecovery returns an error if another option contradicts Recovery.
 func (o *Options) checkRecovery() error {
@@ -58,14 +64,20 @@ func (o *Options) checkRecovery() error {
 	return nil
 }
 
-// drawRecoveryRun returns a plan that resembles a lightly loaded cluster in one cloud region.
 func drawRecoveryRun(o Options) Plan {
+	p := drawDefaultRun(o, []int{3, 3, 3, 5}, []string{"ttl", etcdv3.LeaseWorkload})
+	p.RecoveryRun = true
+	p.LivenessMode = true // the last fault persists if the cluster does not recover from it
+	return p
+}
+
+// drawDefaultRun returns a plan that resembles a lightly loaded cluster in one cloud region. The options override the
+// cluster sizes and the workloads.
+func drawDefaultRun(o Options, clusterSizes []int, workloads []string) Plan {
 	s := seed(o.Seed)
 	duration := int64(min(4*o.Duration, MaxDuration))
 	p := Plan{
-		RecoveryRun:     true,
-		LivenessMode:    true, // the last fault persists if the cluster does not recover from it
-		Nodes:           cmp.Or(o.Nodes, oneOf(s.stream("nodes"), 3, 3, 3, 5)),
+		Nodes:           cmp.Or(o.Nodes, oneOf(s.stream("nodes"), clusterSizes...)),
 		QuietAtNanos:    duration,
 		EndNanos:        duration,
 		LatencyMinNanos: int64(200 * time.Microsecond),
@@ -88,7 +100,7 @@ func drawRecoveryRun(o Options) Plan {
 		},
 	}
 	if o.Workloads == nil {
-		o.Workloads = []string{"ttl", etcdv3.LeaseWorkload}
+		o.Workloads = workloads
 	}
 	p.drawWorkloads(s, trafficRun, o.Workloads)
 	p.resolveConflicts()

@@ -58,6 +58,10 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 		sc.addMeasuredFaults(o.Faults)
 		return sc.faults
 	}
+	if p.HarmlessRun {
+		sc.addHarmlessFaults(o.Faults)
+		return sc.faults
+	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
 	switch {
 	case !o.hasFinalOutage():
@@ -102,7 +106,7 @@ func (o *Options) turn() int {
 	turn := seed(o.Seed / block).stream("first turn").IntN(1 << 16)
 	earlier := *o
 	for earlier.Seed -= o.Seed % block; earlier.Seed < o.Seed; earlier.Seed++ {
-		if !earlier.IsRecoveryRun() && typeOf(earlier) == own {
+		if !earlier.hasDefaultSettings() && typeOf(earlier) == own {
 			turn++
 		}
 	}

@@ -38,6 +38,7 @@ func warmCache(ctx context.Context, play runner, s Scenario, bar *progress) erro
 	s.Nodes = plan.MinNodes
 	s.Duration = plan.MinDuration
 	s.Recovery = false
+	s.Harmless = false
 	s.Faults = nil
 	s.Workloads = nil
 	s.UntilStep = 1

@@ -67,6 +67,9 @@ func (s Scenario) Args() []string {
 	if s.Formation != "" {
 		args = append(args, "--formation", s.Formation)
 	}
+	if s.Harmless {
+		args = append(args, "--harmless")
+	}
 	if s.Recovery {
 		args = append(args, "--recovery")
 	}
