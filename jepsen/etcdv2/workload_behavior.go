@@ -112,8 +112,12 @@ func (s *Session) drawPipeline(o jepsen.Operation) (ops []jepsen.Operation, at i
 	if s.misbehavior.rng == nil || o.Op == jepsen.Stream || !s.misbehavior.oneIn(pipelineOneIn) {
 		return ops, 0
 	}
+	key := o.Key
+	if o.Op == jepsen.Manage { // its Key is a method and a URI
+		key = s.root
+	}
 	for range 1 + s.misbehavior.rng.IntN(maxPipelined) {
-		other := s.drawPipelinedOperation(o.Key)
+		other := s.drawPipelinedOperation(key)
 		switch {
 		case s.SkipsNext():
 		case s.misbehavior.oneIn(2):
