@@ -61,6 +61,15 @@ type entry struct {
 	commands  []decodedCommand
 }
 
+// EntryUnixMilli returns the leader's wall clock in a batch entry, for diagnostics. It returns 0 for any other input.
+func EntryUnixMilli(b []byte) int64 {
+	e, err := decodeEntry(b, nil)
+	if err != nil {
+		return 0
+	}
+	return e.unixMilli
+}
+
 // EntryCommands decodes the commands of a log entry, for diagnostics. Their strings may point into b.
 func EntryCommands(b []byte) ([]Command, error) {
 	decoded, err := decodeEntry(b, nil)

@@ -8,26 +8,41 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/kernel"
 )
 
-// wallClock is the offset that members add to cluster time to obtain Unix time. Each clock session has its own offset.
+// wallClock is the offset that members add to cluster time to obtain Unix time. Each clock session begins with its own offset,
+// and may adopt the wall clock of one of its entries later.
 type wallClock struct {
 	session uint64 // 0 if unknown
 	offset  int64
 }
 
-// follow checks that an event's offset matches its clock session, and records the offset.
-func (w *wallClock) follow(g *loggedEvent, c *jepsen.Collector) {
+// isAdopted reports whether w is the wall clock of an entry of its session.
+func (p *replay) isAdopted(w wallClock) bool {
+	if p.entryClocks == nil {
+		p.entryClocks = map[wallClock]bool{}
+		for _, k := range p.log.entries {
+			if unixMilli := kernel.EntryUnixMilli(k.Entry); unixMilli != 0 {
+				p.entryClocks[wallClock{session: k.Session, offset: unixMilli*int64(time.Millisecond) - k.Now}] = true
+			}
+		}
+	}
+	return p.entryClocks[w]
+}
+
+// followWallClock checks that an event's offset matches its clock session, and records the offset.
+func (p *replay) followWallClock(g *loggedEvent) {
+	w, next := p.wall, wallClock{session: g.Session, offset: g.Offset}
 	switch {
 	case g.Action == jepsen.ActionRestore:
-		*w = wallClock{} // the archive's cluster time resumes with a new offset
-		return
-	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0:
-		c.Add(anomaly.WrongTimestamp, g.Key, g.At,
+		next = wallClock{} // the archive's cluster time resumes with a new offset
+	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0 && !p.isAdopted(next):
+		p.c.Add(anomaly.WrongTimestamp, g.Key, g.At,
 			"event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
 			g.Index, g, jepsen.Seconds(g.Offset-w.offset), g.Session)
 	}
-	*w = wallClock{session: g.Session, offset: g.Offset}
+	p.wall = next
 }
 
 // wallError is the maximum error of a leader's wall clock, excluding drift and stalls.
@@ -51,21 +66,25 @@ func (p *replay) checkSessionOffset(g *loggedEvent) {
 	for _, s := range p.r.Stalls {
 		off += s.To - s.From
 	}
-	if opened := g.Offset + p.log.entries[i].Now - p.r.Epoch; opened < from-off || opened > to+off {
+	opened := g.Offset + p.log.entries[i].Now - p.r.Epoch
+	if (opened < from-off || opened > to+off) && !p.isAdopted(wallClock{session: g.Session, offset: g.Offset}) {
 		p.c.Add(anomaly.WrongTimestamp, g.Key, g.At,
 			"event %d (%s) has a wall clock that implies a session start of %s, but the session started between %s and %s, in term %d",
 			g.Index, g, jepsen.Seconds(opened), jepsen.Seconds(from), jepsen.Seconds(to), g.Session)
 	}
 }
 
-// violation returns the reason why expires is not a valid expiration time for n, or "" if it is valid. k is the entry at
-// the response's Raft index.
-func (w *wallClock) violation(k *jepsen.Commit, n *treeNode, expires int64) string {
+// expirationViolation returns the reason why expires is not a valid expiration time for n, or "" if it is valid. k is the
+// entry at the response's Raft index.
+func (p *replay) expirationViolation(k *jepsen.Commit, n *treeNode, expires int64) string {
+	w := p.wall
 	want := n.deadline + w.offset
 	switch {
 	case (n.deadline == 0) != (expires == 0):
 		return fmt.Sprintf("expiration present=%v; expected %v", expires != 0, n.deadline != 0)
 	case n.deadline == 0 || k == nil || w.session == 0 || w.session != k.Session || expires == want:
+		return ""
+	case p.isAdopted(wallClock{session: k.Session, offset: expires - n.deadline}):
 		return ""
 	}
 	return fmt.Sprintf("the expiration time %s (Unix time); expected %s", jepsen.Seconds(expires), jepsen.Seconds(want))

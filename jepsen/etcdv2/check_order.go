@@ -56,13 +56,14 @@ func (l *eventLog) findHole(r *jepsen.Run, c *jepsen.Collector) {
 
 // replay applies the log to the model and compares the model with the responses at each index.
 type replay struct {
-	r       *jepsen.Run
-	log     *eventLog
-	causes  *causes
-	c       *jepsen.Collector
-	tree    *modelTree
-	queries []*jepsen.Operation // sorted by EtcdIndex
-	wall    wallClock           // wall clock of the last event
+	r           *jepsen.Run
+	log         *eventLog
+	causes      *causes
+	c           *jepsen.Collector
+	tree        *modelTree
+	queries     []*jepsen.Operation // sorted by EtcdIndex
+	wall        wallClock           // wall clock of the last event
+	entryClocks map[wallClock]bool  // built by isAdopted
 	// newestTerm is the highest term in which any member voted, or 0 if no votes were reported.
 	newestTerm uint64
 	// emptyUntil is the last time at which the tree may have been empty.
@@ -128,7 +129,7 @@ func (p *replay) run() {
 		if g.Session != p.wall.session {
 			p.checkSessionOffset(g)
 		}
-		p.wall.follow(g, p.c)
+		p.followWallClock(g)
 		p.applyWithinQuota(g)
 		p.checkQueries(g.Index)
 	}
@@ -276,7 +277,7 @@ func (p *replay) checkContent(o *jepsen.Operation) {
 		return
 	}
 	k := p.log.upTo(o.RaftIndex)
-	if why := p.wall.violation(k, n, o.Expires); why != "" && !o.Op.Saves() {
+	if why := p.expirationViolation(k, n, o.Expires); why != "" && !o.Op.Saves() {
 		p.c.Add(anomaly.WrongTTL, o.Key, o.Return, "%s returned %s", p.r.Describe(o), why)
 		return
 	}
@@ -319,9 +320,9 @@ func (p *replay) checkNodes(o *jepsen.Operation, dir *treeNode) {
 			p.c.Add(anomaly.WrongTTL, shown.Key, o.Return, "%s returned a TTL of %d s (0 if none) for %s; %s",
 				p.r.Describe(o), shown.TTLLeft, shown.Key, p.ttlViolation(o, n, shown.TTLLeft)).Cite(p.lastEvent(shown.Key, o.EtcdIndex))
 			return
-		case !all && p.wall.violation(k, n, shown.Expires) != "":
+		case !all && p.expirationViolation(k, n, shown.Expires) != "":
 			p.c.Add(anomaly.WrongTTL, shown.Key, o.Return, "%s returned %s with %s",
-				p.r.Describe(o), shown.Key, p.wall.violation(k, n, shown.Expires))
+				p.r.Describe(o), shown.Key, p.expirationViolation(k, n, shown.Expires))
 			return
 		case shown.Key == last:
 			p.c.Add(anomaly.InconsistentRead, shown.Key, o.Return, "%s returned %s twice", p.r.Describe(o), shown.Key)
