@@ -425,7 +425,7 @@ test("snapshots and table backups restore data", async () => {
   await dialog().getByLabel("If a table already exists").selectOption("overwrite");
   await see("--mode overwrite", dialog());
   await button("Preview", dialog()).click();
-  await see("v2 keys to replace: 1.", dialog());
+  await see("v2 keys to replace or delete: 1.", dialog());
   await see("/app/color (v2)", dialog().getByLabel("Preview"));
   assert.equal(await getV2("/app/color"), "lost");
   await submit("Restore", { "Type “restore” to confirm": "restore" });
