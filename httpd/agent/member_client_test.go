@@ -192,8 +192,8 @@ func TestRejectedWriteIsSafeToRetry(t *testing.T) {
 
 func TestResponseTimeoutFollowsElectionTimeout(t *testing.T) {
 	for election, want := range map[time.Duration]time.Duration{
-		0:                     8 * time.Second, // the default
-		50 * time.Millisecond: 8 * time.Second,
+		0:                     9 * time.Second, // the default
+		50 * time.Millisecond: 9 * time.Second,
 		30 * time.Second:      67 * time.Second,
 	} {
 		var cfg node.Config

@@ -259,7 +259,6 @@ func TestShutdownDoesNotWaitForBlockedCall(t *testing.T) {
 		m := members[1]
 		m.network.Cut(m.name, members[0].name)
 		m.network.Cut(m.name, members[2].name)
-		time.Sleep(time.Minute) // the member loses its leader
 		txn := new(pb.TxnRequest)
 		for key := range byte(100) {
 			put := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte{key}}}

@@ -4,6 +4,6 @@
 // stop, restart and partition members. If it fails, their logs are printed. Clusters are independent, so tests may run in
 // parallel. docs/guides/go.md has a guide.
 //
-// The members use the real clock, and their election timeout is 500 ms. All functions and methods fail the test on an
+// The members use the real clock, and their election timeout is 1 s. All functions and methods fail the test on an
 // error, so they must be called from the test's goroutine.
 package holdfasttest

@@ -82,7 +82,7 @@ var ofReplica = []Limit{
 	{Package: "node/internal/watch", Const: "maxBacklogBytes", Low: 128, High: 4 << 10},
 	{Package: "node/internal/watch", Const: "chunkBytes", Low: 64, High: 2 << 10},
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
-	{Package: "node/internal/replica", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
+	{Package: "node/internal/timing", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "restoreIdleTimeout", Type: "time.Duration", Low: second / 4, High: 4 * second},
 	{Package: "node/internal/replica", Const: "maxLogFactor", Type: "uint64", Low: 1, High: 8},
 }

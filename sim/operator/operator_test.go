@@ -18,7 +18,8 @@ func TestOperatorRetriesAndFailsOver(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := clustertest.Start(t, clustertest.Config{NewServer: apis.All}).Network
 		run := func(endpoints []string, changes ...Change) (list []Report) {
-			task, err := ParseArgs([]string{Task{Endpoints: endpoints, Changes: changes, RetryFor: time.Second}.Arg()})
+			task := Task{Endpoints: endpoints, Changes: changes, RetryFor: time.Second, ResponseTimeout: time.Minute}
+			task, err := ParseArgs([]string{task.Arg()})
 			require.NoError(t, err)
 			require.NoError(t, Run(network.Host("o1"), task, func(r Report) { list = append(list, r) }))
 			return list

@@ -234,6 +234,8 @@ func (sw *sweep) requirements() []string {
 	switch {
 	case sw.Scenario.Workloads != nil || sw.Scenario.Faults != nil:
 		fmt.Fprintln(sw.details(sw.stdout), "requirements: not checked, because --workload or --faults overrides the seeds' choices")
+	case sw.Scenario.Recovery || sw.Scenario.Harmless:
+		fmt.Fprintln(sw.details(sw.stdout), "requirements: not checked, because --recovery or --harmless limits the faults")
 	case sw.totals.played() < requiredFrom:
 		fmt.Fprintf(sw.details(sw.stdout), "requirements: not checked for fewer than %d seeds\n", requiredFrom)
 	default:

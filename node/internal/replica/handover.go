@@ -44,7 +44,7 @@ type condition struct {
 	Flapping []uint64
 	// HoldingOff is set if the voter was recently an unfit leader.
 	HoldingOff bool
-	// PastCommitTime is how long the voter's commits took, if it holds off because they were slow.
+	// PastCommitTime is how long the voter's commits took, if it holds off because they were slow or failed.
 	PastCommitTime time.Duration
 }
 
@@ -110,6 +110,7 @@ func (c *comparison) choose(stuck bool, isSlow func(time.Duration) bool) (best v
 		v := verdict{successor: voter.ID, unfit: true}
 		switch {
 		case stuck && without != noQuorum:
+			v.commitTime = noQuorum
 			v.reason = "this member cannot commit entries"
 		case own != noQuorum && isSlow(own) && max(without, theirs.PastCommitTime) < own/slowerFactor:
 			v.commitTime = own

@@ -257,7 +257,7 @@ func (r *Replica) commitLocally(ctx context.Context, id request.ID, command []by
 
 // submit passes a proposal to the batcher. A membership change must be checked first.
 func (r *Replica) submit(p proposal) error {
-	if r.timing.Withdrawn() {
+	if r.handover.hasResigned(r.raft.term()) {
 		return ErrNoLeader
 	}
 	if kernel.ChangesMembers(p.command) {

@@ -32,6 +32,8 @@ const (
 	// outageTimeouts is the number of election timeouts that an ordinary election stays within. As in etcd, streams that
 	// require a leader wait that long.
 	outageTimeouts = 3
+	// baseRequestTimeout is the part of the request timeout that does not depend on the election timeout.
+	baseRequestTimeout = 5 * time.Second
 	// maxLag is how far a peer may fall behind before it is lagging.
 	maxLag = 5 * time.Second
 )
@@ -119,17 +121,21 @@ func Assess(base time.Duration, f Facts) Assessment {
 	a.setTimeouts(base, &f)
 	t := &a.Timeouts
 
+	// A follower that a majority needs would only depose its leader. A leader's successor may be out of its reach.
+	mayContinue := func(p Peer) bool { return p.Link != nil || f.Role == Leader }
+	a.DiskStalled = f.PendingWrite > t.Request
+	a.Withdrawn = a.DiskStalled && f.othersFormMajority(mayContinue)
+
 	outlastsElection := f.Role != Starting && f.SinceChange >= outageTimeouts*t.Election
 	a.Leaderless = f.Role != Starting && f.Leader == 0 && f.SinceChange >= t.Election
 	a.Outage = f.Leader == 0 && outlastsElection
-	if outlastsElection && (f.Leader == 0 || !f.Serving) && f.countOtherVoters(anyPeer) > 0 {
+	unavailable := a.Outage || a.Withdrawn || outlastsElection && !f.Serving
+	if unavailable && f.countOtherVoters(anyPeer) > 0 {
 		t.Patience = tolerance(base) // not 0, because a client with one endpoint has a limited number of attempts
 	}
 	// A process that was paused has not read its leader's messages yet.
 	a.LeaderTimedOut = f.Role == Follower && f.Leader != 0 && f.LeaderSilence-f.CPU.Last >= t.Follower
 
-	a.DiskStalled = f.PendingWrite > t.Request
-	a.Withdrawn = a.DiskStalled && f.othersFormMajority(anyPeer)
 	if f.Role == Leader {
 		a.assessLeader(&f)
 	}
@@ -228,7 +234,7 @@ func (a *Assessment) assessLeader(f *Facts) {
 }
 
 // RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts.
-func RequestTimeout(election time.Duration) time.Duration { return 5*time.Second + 2*election }
+func RequestTimeout(election time.Duration) time.Duration { return baseRequestTimeout + 2*election }
 
 // setTimeouts sets the latencies and the timeouts.
 //

@@ -104,11 +104,15 @@ func TestAssessActsOnlyWhenItHelps(t *testing.T) {
 		},
 		"the leader's stall outlasts a request": {
 			facts: healthy(Leader, 3), changes: []change{pending(8 * second)},
-			want: result{notReady: ErrDiskOverdue, yield: true, withdrawn: true},
+			want: result{notReady: ErrDiskOverdue, yield: true, withdrawn: true, rejectsEarly: true},
 		},
 		"a follower's stall outlasts a request": {
 			facts: healthy(Follower, 3), changes: []change{pending(8 * second)},
-			want: result{notReady: ErrDiskOverdue, withdrawn: true},
+			want: result{notReady: ErrDiskOverdue, withdrawn: true, rejectsEarly: true},
+		},
+		"a majority needs the stalled follower": {
+			facts: healthy(Follower, 3), changes: []change{pending(time.Hour), down(3)},
+			want: result{notReady: ErrDiskOverdue},
 		},
 		"a sole voter stalls": {
 			facts: healthy(Leader, 1), changes: []change{pending(time.Hour)},

@@ -67,7 +67,7 @@ func (s *State) compare() error {
 
 func summarize(s *kernel.State) string {
 	deadline, _ := s.NextDeadline()
-	text, err := json.Marshal([]any{s.View(), s.Settings(), s.Sizes(), deadline, s.StagingIdle()})
+	text, err := json.Marshal([]any{s.View(), s.ClockSession(), s.Settings(), s.Sizes(), deadline, s.StagingIdle()})
 	if err != nil {
 		panic(err) // cannot fail: strings and numbers only
 	}
