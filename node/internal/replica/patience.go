@@ -32,18 +32,21 @@ type leaderWait struct {
 	replica *Replica
 	limit   context.Context
 	endWait func()
+	pause   time.Duration // the last pause since the leader changed
 }
 
 // await waits briefly for a leader change, and returns an error if the request must give up. The wait is bounded because
-// the change may have happened before the caller obtained the channel.
+// a new leader accepts requests a moment after the change, so the pauses start short.
 func (w *leaderWait) await(ctx context.Context, changed <-chan struct{}) error {
 	if w.limit == nil {
 		w.limit, w.endWait = w.replica.BeginWait(ctx)
 	}
-	t := time.NewTimer(w.replica.cfg.ElectionTimeout / 20)
+	w.pause = min(max(2*w.pause, minBusyPause), w.replica.cfg.ElectionTimeout/20)
+	t := time.NewTimer(w.pause)
 	defer t.Stop()
 	select {
 	case <-changed:
+		w.pause = 0
 		return nil
 	case <-t.C:
 		return nil
