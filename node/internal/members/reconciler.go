@@ -69,7 +69,7 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 // It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
-	responded := r.roster.Poll()
+	responded := r.roster.pollCaughtUp()
 	lastIndex := r.roster.Raft().LastIndex() // a new leader does not know the commit index yet
 	for {
 		reason, err := r.reasonToWait(c, responded, lastIndex)
@@ -283,7 +283,7 @@ func (r *Reconciler) canSpare(id raft.ServerID, servers []raft.Server) bool {
 	if whyNeeded(id, servers, r.roster.responsive) != "" {
 		return false // waiting for a voter that is known to be down would delay promotions
 	}
-	responded := r.roster.Poll()
+	responded := r.roster.pollCaughtUp()
 	return r.roster.Await(r.ctx, func() bool { return whyNeeded(id, servers, responded) == "" })
 }
 

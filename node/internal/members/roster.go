@@ -139,6 +139,16 @@ func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
 	}
 }
 
+// pollCaughtUp is like Poll, but a server must also have synced the entries that were committed before the call. A voter
+// whose disk hangs still responds to heartbeats, but cannot help to commit.
+func (r *Roster) pollCaughtUp() (responded func(raft.ServerID) bool) {
+	committed := r.Raft().CommitIndex()
+	acknowledged := r.Poll()
+	return func(id raft.ServerID) bool {
+		return id == ServerID(r.Self.ID) || acknowledged(id) && r.Transport.Progress(id).Match >= committed
+	}
+}
+
 // Await waits up to an election timeout for a condition, and reports whether it holds.
 func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
 	deadline := time.Now().Add(r.ElectionTimeout())

@@ -71,13 +71,8 @@ func (l *leaderTracker) addr() (addr string, isSelf bool) {
 
 // track records leader changes.
 func (l *leaderTracker) track(rf *raftInstance, observations <-chan raft.Observation) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	for {
 		select {
-		case <-ticker.C:
-			// No leader is reported while this member has withdrawn, and raft sends no observation when that ends.
-			l.gate.noteProgress()
 		case observation := <-observations:
 			leader := observation.Data.(raft.LeaderObservation)
 			current := leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}

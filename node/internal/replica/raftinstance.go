@@ -88,8 +88,8 @@ func (rf *raftInstance) transferLeadership(successor raft.Server) error {
 
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
 // may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
-// becoming a follower, and keeps it if no other heartbeat follows. A member that has withdrawn has no leader either,
-// because it handles no messages until its disk responds.
+// becoming a follower, and keeps it if no other heartbeat follows. A leader that has withdrawn reports none either,
+// because raft may be unable to step down until the disk responds.
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	if rf.State() == raft.Candidate || rf.timing.Withdrawn() {
 		return "", ""

@@ -18,8 +18,6 @@ import (
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
-
-	"github.com/hashicorp/raft"
 )
 
 // Replica is a raft member. It wires together components that each have their own state and lock. Its methods are safe
@@ -312,7 +310,7 @@ func (r *Replica) connectTransport() (err error) {
 		LocalID:          members.ServerID(r.cfg.ID),
 		Links:            r.cfg.links,
 		Locate:           r.addresses.Locate,
-		Admit:            r.admit,
+		Admit:            r.peers.Admit,
 		CheckPeer:        r.peers.CheckPeer,
 		CheckCampaign:    r.campaigns.Check,
 		CheckAppend:      r.handover.checkAppend,
@@ -336,15 +334,6 @@ func (r *Replica) connectTransport() (err error) {
 	}
 	r.roster.Transport = r.transport
 	return nil
-}
-
-// admit checks each raft request that arrives. raft keeps running while the disk has stalled, but this member must not
-// appear to be available.
-func (r *Replica) admit(ctx context.Context, from *link.Link, class raftrpc.Class, sender raft.RPCHeader) error {
-	if r.timing.Withdrawn() {
-		return timing.ErrDiskOverdue
-	}
-	return r.peers.Admit(ctx, from, class, sender)
 }
 
 // connectRequestPaths creates the components that serve writes and reads.

@@ -120,7 +120,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	c.eventually("healthy", func() bool { return c.live[0].Health().Report().State == health.Healthy })
 }
 
-// A stall of all disks that outlasts a request makes the members step down and report it. They continue afterward.
+// A stall of all disks that outlasts a request makes the leader step down and report it. They continue afterward.
 func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const stall = 20 * time.Second
@@ -131,7 +131,7 @@ func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 		_, err := leader.Propose(context.Background(), Unprivileged(), set("/k", "1"))
 		require.ErrorIs(t, err, ErrUnknown)
 
-		c.eventually("the leader withdraws", leader.timing.Withdrawn)
+		c.eventually("the leader resigns", func() bool { return leader.handover.resignedTerm.Load() != 0 })
 		status := leader.Status()
 		assert.Equal(t, "follower", status.State)
 		assert.Zero(t, status.LeaderID)
@@ -438,5 +438,23 @@ func TestLeaderYieldsWhileRaftIsBlocked(t *testing.T) {
 		assert.Zero(t, leader.Status().LeaderID)
 		disks.set("", 0)
 		time.Sleep(2 * time.Minute)
+	})
+}
+
+// The stalled follower keeps its leader and responds to heartbeats, but the leader could not commit with its help.
+func TestStalledFollowerDoesNotCountForMembershipChange(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, stalled, healthy := c.live[i], c.live[(i+1)%3], c.live[(i+2)%3]
+		disks.set(stalled.cfg.Dir, time.Minute)
+		c.put(leader, "/k", "v")
+		time.Sleep(30 * time.Second)
+		assert.Equal(t, leader.cfg.ID, stalled.Status().LeaderID)
+		_, err := leader.Propose(t.Context(), Internal(), &kernel.RemoveMember{ID: healthy.cfg.ID})
+		assert.ErrorContains(t, err, "not a quorum")
+		disks.set("", 0)
+		time.Sleep(time.Minute)
 	})
 }

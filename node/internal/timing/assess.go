@@ -55,8 +55,8 @@ type Assessment struct {
 
 	// DiskStalled is set while a write has been pending for longer than a request may take.
 	DiskStalled bool
-	// Withdrawn is set if the disk has stalled, and the other voters can form a majority. The member then neither leads nor
-	// follows, because it could not complete any request, and raft's main loop may be blocked.
+	// Withdrawn is set on a leader whose disk has stalled, if the other voters can form a majority. It yields, and reports
+	// that it has no leader, because raft's main loop may be blocked and unable to step down.
 	Withdrawn bool
 	// Yield is set on a leader that must resign because of its disk.
 	Yield bool
@@ -121,10 +121,10 @@ func Assess(base time.Duration, f Facts) Assessment {
 	a.setTimeouts(base, &f)
 	t := &a.Timeouts
 
-	// A follower that a majority needs would only depose its leader. A leader's successor may be out of its reach.
-	mayContinue := func(p Peer) bool { return p.Link != nil || f.Role == Leader }
 	a.DiskStalled = f.PendingWrite > t.Request
-	a.Withdrawn = a.DiskStalled && f.othersFormMajority(mayContinue)
+	if f.Role == Leader {
+		a.assessLeader(&f)
+	}
 
 	outlastsElection := f.Role != Starting && f.SinceChange >= outageTimeouts*t.Election
 	a.Leaderless = f.Role != Starting && f.Leader == 0 && f.SinceChange >= t.Election
@@ -136,9 +136,6 @@ func Assess(base time.Duration, f Facts) Assessment {
 	// A process that was paused has not read its leader's messages yet.
 	a.LeaderTimedOut = f.Role == Follower && f.Leader != 0 && f.LeaderSilence-f.CPU.Last >= t.Follower
 
-	if f.Role == Leader {
-		a.assessLeader(&f)
-	}
 	a.NotReady = a.notReady(base, &f)
 	a.Problems = []Problem{a.overdueWrite(&f), a.slowDisk(base, &f), a.slowCPU(&f), a.slowNetwork(&f)}
 	return a
@@ -219,6 +216,7 @@ func (a *Assessment) assessLeader(f *Facts) {
 	// Heartbeats do not need the disk, so raft would keep a leader whose disk hangs (hashicorp/raft#503). If the other disks
 	// have stalled too, however, an election would only add failures to the delay.
 	isAhead := func(p Peer) bool { return p.Ahead >= t.Follower }
+	a.Withdrawn = a.DiskStalled && f.othersFormMajority(anyPeer)
 	a.Yield = a.Withdrawn || f.othersFormMajority(isAhead)
 	if f.CommitWait >= t.Request {
 		a.StuckFor = f.CommitWait

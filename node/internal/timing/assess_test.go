@@ -108,10 +108,6 @@ func TestAssessActsOnlyWhenItHelps(t *testing.T) {
 		},
 		"a follower's stall outlasts a request": {
 			facts: healthy(Follower, 3), changes: []change{pending(8 * second)},
-			want: result{notReady: ErrDiskOverdue, withdrawn: true, rejectsEarly: true},
-		},
-		"a majority needs the stalled follower": {
-			facts: healthy(Follower, 3), changes: []change{pending(time.Hour), down(3)},
 			want: result{notReady: ErrDiskOverdue},
 		},
 		"a sole voter stalls": {
