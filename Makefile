@@ -134,8 +134,8 @@ alerts: ## check and test the Prometheus alerting rules (needs promtool)
 	promtool check rules deploy/monitoring/alerts.yaml
 	promtool test rules deploy/monitoring/alerts_test.yaml
 
-patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
-	$(GO) test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvivesMemberKills ./jepsen/patroni $(TESTARGS)
+patroni: etcd37 ## kill and stall members while Patroni uses them (needs root; see docs/internals/testing.md)
+	$(GO) test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./jepsen/patroni $(TESTARGS)
 
 # The mounts disappear with their namespace, even if the test is killed.
 soak: etcd37 faults ## inject faults for an hour while Kubernetes and Patroni use Holdfast and etcd (needs root; see docs/internals/testing.md)
@@ -154,7 +154,7 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
-etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 30 minutes)
+etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 40 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet -tags soak ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
@@ -170,11 +170,11 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) etcdv3
 	$(MAKE) soak
 	$(MAKE) patroni
-	$(MAKE) patroni TESTARGS=-secured
+	$(MAKE) patroni TESTARGS='-run MemberKills -secured'
 	$(MAKE) patroni TESTARGS="-run TestMigrationKeepsPrimary"
 	$(MAKE) patroni TESTARGS="-run TestSnapshotMovesToHoldfastAndBack"
 	$(MAKE) patroni TESTARGS="-run TestRevertKeepsPrimary"
-	$(MAKE) patroni TESTARGS='-secured -v3'
+	$(MAKE) patroni TESTARGS='-run MemberKills -secured -v3'
 	bin/holdfast-bench run --only .
 	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^latency/|^large/'
 

@@ -45,7 +45,7 @@ type node struct {
 	// The following fields are nil except in a production run.
 	disk   *process.Disk
 	cgroup *process.Cgroup
-	conn   *grpc.ClientConn
+	conn   *grpc.ClientConn // also set in a StallCluster
 
 	// term is the highest term found in the data directory.
 	term uint64

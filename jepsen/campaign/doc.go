@@ -12,6 +12,9 @@
 // A production run (see Config.Production) replaces the workloads with real applications and a simple check for lost
 // writes, and measures the pauses that each fault causes. If its runner is killed, its cgroups and mounts remain.
 //
+// [CompareStalls] is for tests with real applications. It stalls one member of Holdfast and of etcd, and compares how
+// often the application loses its leadership.
+//
 // The seed determines the choices of clients and nemeses, but not their timing, so a run is not reproducible.
 //
 // To add a nemesis, write its function in a new file and list it in nemesis.go. The package requires Linux.

@@ -24,6 +24,12 @@ func pause(ctx context.Context, in *injection) error {
 
 // suspend suspends the victims, which must be claimed, while it calls during.
 func (in *injection) suspend(victims []*node, during func() error) error {
+	in.describe("SIGSTOP to %v", names(victims))
+	return freeze(victims, during)
+}
+
+// freeze stops the victims with SIGSTOP while it calls during.
+func freeze(victims []*node, during func() error) error {
 	send := func(signal syscall.Signal) error {
 		return each(victims, func(n *node) error {
 			if pid := n.PID(); pid != 0 { // 0 would signal the runner's process group
@@ -32,6 +38,5 @@ func (in *injection) suspend(victims []*node, during func() error) error {
 			return n.Unexpected()
 		})
 	}
-	in.describe("SIGSTOP to %v", names(victims))
 	return errors.Join(send(syscall.SIGSTOP), during(), send(syscall.SIGCONT))
 }

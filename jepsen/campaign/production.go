@@ -70,9 +70,14 @@ func (c *cluster) provision(ctx context.Context, n *node) (err error) {
 		return err
 	}
 	n.Wrapper = n.cgroup.Command(n.Wrapper...)
+	return c.connect(n, credentials.NewTLS(c.tls))
+}
+
+// connect creates the connection for the runner's v3 requests to n.
+func (c *cluster) connect(n *node, security credentials.TransportCredentials) (err error) {
 	// The connection recovers quickly, so that the pauses are the store's and not the client's.
 	n.conn, err = grpc.NewClient("passthrough:///"+process.Addr(n.ClientURL),
-		grpc.WithTransportCredentials(credentials.NewTLS(c.tls)),
+		grpc.WithTransportCredentials(security),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			return c.network.hub.Dial(ctx, addr)
 		}),

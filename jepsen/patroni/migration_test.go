@@ -166,18 +166,24 @@ func lastChange(keys []storedKey) (revision int64) {
 
 // startPatroni starts a PostgreSQL cluster that uses store, and stops it during test cleanup.
 func startPatroni(t *testing.T, section string, store *process.Cluster, login *credentials) *run {
+	r := newTestRun(t, section == "etcd3", store)
+	require.NoError(t, r.start(t.Context(), store.URLs(), login))
+	return r
+}
+
+// newTestRun returns a run without nodes, which ends during test cleanup.
+func newTestRun(t *testing.T, v3 bool, store *process.Cluster) *run {
 	dir, err := os.MkdirTemp("", "holdfast-patroni-") // the postgres user cannot access t.TempDir
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o755))
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
-	r := &run{Config: Config{Dir: dir, V3: section == "etcd3", Progress: t.Output()}, begin: time.Now(), stores: store}
+	r := &run{Config: Config{Dir: dir, V3: v3, Progress: t.Output()}, begin: time.Now(), stores: store}
 	t.Cleanup(func() {
 		assert.NoError(t, r.end())
 		if !t.Failed() {
 			assert.NoError(t, os.RemoveAll(dir))
 		}
 	})
-	require.NoError(t, r.start(t.Context(), store.URLs(), login))
 	return r
 }
 
