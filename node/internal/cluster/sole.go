@@ -41,7 +41,7 @@ func awaitNoFormerCluster(ctx context.Context, cfg *Config) (*transport.Mux, err
 	wg.Go(func() { reportDialers(links, dialers) })
 
 	// A leader retries a member at least twice per election timeout.
-	silence := time.NewTimer(cmp.Or(cfg.Replica.ElectionTimeout, replica.DefaultElectionTimeout))
+	silence := time.NewTimer(cmp.Or(cfg.Replica.ElectionTimeout, replica.DefaultElectionTimeout) / 2)
 	defer silence.Stop()
 	for {
 		select {

@@ -114,7 +114,7 @@ func (rf *raftInstance) updateTimeouts() *timing.Assessment {
 		c.ElectionTimeout = timeouts.Election
 		c.HeartbeatTimeout = timeouts.Follower
 		if rf.State() == raft.Leader {
-			c.HeartbeatTimeout = minTimeout * 4 / 3 // raft sends a heartbeat after 10 to 20% of it
+			c.HeartbeatTimeout = minTimeout * 2 / 3 // raft sends a heartbeat after 10 to 20% of it, and backs off by up to 50%
 			c.LeaderLeaseTimeout = timeouts.LeaderLease
 			c.ElectionTimeout = timeouts.Transfer // a leader uses it for nothing else
 		}
