@@ -400,7 +400,7 @@ type Replication struct {
 type Contact struct {
 	Since       time.Duration // time since the last response, or since the election; 0 for the leader itself
 	Term, Index uint64        // position of the last acknowledged entry
-	Healthy     bool          // the member has neither failed nor is lagging
+	Healthy     bool          // the member has responded in this term, and has neither failed nor is lagging
 }
 
 // Replication returns this member's view of replication.
@@ -419,7 +419,7 @@ func (r *Replica) Replication() Replication {
 			Since:   state.Silence,
 			Term:    progress.Term,
 			Index:   progress.Match,
-			Healthy: !state.Failed && !state.Lagging,
+			Healthy: progress.Term == status.Term && !state.Failed && !state.Lagging,
 		}
 	}
 	return view
