@@ -5,8 +5,10 @@ package campaign
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -150,11 +152,20 @@ func (s *StallCluster) trial(ctx context.Context, inject stall, asLeader bool) (
 		defer cancel()
 		return errorOf(pb.NewKVClient(victim.conn).Put(ctx, &pb.PutRequest{Key: []byte("other")}))
 	}
+	var affected atomic.Bool
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	err = inject(ctx, c, victim, func() error {
 		for end := time.Now().Add(stallTime); time.Now().Before(end) && process.Sleep(ctx, stallWriteInterval); {
-			clients.Go(func() { _ = write(ctx) }) // the stall causes failures
+			clients.Go(func() {
+				began := time.Now()
+				if write(ctx) != nil || time.Since(began) >= stallSyncDelay/2 {
+					affected.Store(true)
+				}
+			})
+		}
+		if ctx.Err() == nil && !affected.Load() {
+			return errors.New("the stall has not delayed any write")
 		}
 		return ctx.Err()
 	})
