@@ -154,7 +154,7 @@ etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench a
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
-etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/internals/testing.md; about 40 minutes)
+etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; see docs/internals/testing.md; about 40 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet -tags soak ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)

@@ -16,7 +16,7 @@ type View struct {
 	History tree.History
 	// V3 is the v3 key space.
 	V3 V3
-	// Index, AppliedIndex and ClockSession are the state's values when the view was created.
+	// Index and AppliedIndex are the state's values when the view was created.
 	Index        tree.Index
 	AppliedIndex LogIndex
 	// Clock converts deadlines from cluster time to TTLs and wall-clock times.

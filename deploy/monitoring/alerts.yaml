@@ -60,7 +60,7 @@ groups:
           summary: Node {{ $labels.instance }} is running but cannot reach its cluster's leader.
           runbook: docs/guides/troubleshooting.md#holdfastnodeisolated
 
-      # A member with a stalled disk alternates between "lagging" and "failed", so one alert covers both.
+      # A member with a stalled disk can alternate between "lagging" and "failed", so one alert covers both.
       # Dropping the leader's instance label keeps an election from resetting the alert.
       - alert: HoldfastMemberUnhealthy
         expr: max by (job, namespace, peer, peer_id) (holdfast_raft_peer_state{state="alive"}) == 0

@@ -1648,7 +1648,7 @@ paths:
       operationId: getReadiness
       tags: [Operations]
       summary: Check that the node can serve reads and writes
-      description: A quorum read must succeed, and the node must be a voter or a client agent.
+      description: A quorum read must succeed, the disk must keep up, and the node must be a voter or a client agent.
       x-permission: public
       security: []
       parameters: [*verboseChecks, *excludeChecks]

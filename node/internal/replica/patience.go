@@ -36,7 +36,7 @@ type leaderWait struct {
 }
 
 // await waits briefly for a leader change, and returns an error if the request must give up. The wait is bounded because
-// a new leader accepts requests a moment after the change, so the pauses start short.
+// a new leader accepts requests only a moment after the change. The pauses therefore start short.
 func (w *leaderWait) await(ctx context.Context, changed <-chan struct{}) error {
 	if w.limit == nil {
 		w.limit, w.endWait = w.replica.BeginWait(ctx)

@@ -1,4 +1,4 @@
-// Charts of the last hour of a member's activity, with the cluster's outages.
+// Charts of the last hour of a member's activity, with the outages that it has observed.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { request } from "./api";
@@ -69,7 +69,7 @@ export function Charts({ outages }: { outages: ClusterEvent[] }) {
         </h2>
         <div class="legend">
           {view.outages.some(({ kind }) => kind === "unreachable") && <span class="unreachable">Member unreachable</span>}
-          {view.outages.some(({ kind }) => kind === "no_leader") && <span class="no_quorum">No leader</span>}
+          {view.outages.some(({ kind }) => kind === "no_leader") && <span class="no_leader">No leader</span>}
         </div>
         <a href="#/clients">Load on all members</a>
         <Choice label="Period" options={Object.keys(periods)} value={period} onChange={setChosen} />
