@@ -60,14 +60,19 @@ func (l *Link) Measure() Measurement {
 		MemberID:    l.peer.Member,
 		RoundTrip:   max(l.roundTrips.Typical(time.Now()), time.Duration(l.steady.Load())),
 		PeerLatency: peer,
-		Latency:     max(l.Latency(), peer), // a ping may have lowered the peer's latency meanwhile
+		Latency:     max(l.networkLatency(), peer),
 	}
 }
 
 // Latency returns [Measurement.Latency]. It is cheaper than [Link.Measure].
 func (l *Link) Latency() time.Duration {
+	return max(l.networkLatency(), time.Duration(l.peerLatency.Load()))
+}
+
+// networkLatency returns the duration that a timeout should allow for a round trip.
+func (l *Link) networkLatency() time.Duration {
 	steady := min(time.Duration(l.steady.Load()), latency.Max)
-	return max(l.roundTrips.Estimate(time.Now()), steady, time.Duration(l.peerLatency.Load()))
+	return max(l.roundTrips.Estimate(time.Now()), steady)
 }
 
 // observeRoundTrip records a round trip that has just ended. The handshake has no predecessor, and counts on its own.
