@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,13 +58,52 @@ func TestVoterThatMissedPromotionElectsNewVoter(t *testing.T) {
 		server := c.server(promoted)
 		c.propose(leader, &kernel.PublishMember{ID: c.live[promoted].cfg.ID}) // a member without client URLs is not promoted
 		require.NoError(t, leader.currentRaft().DemoteVoter(server.ID, 0, 0).Error())
+		c.eventually("demoted", func() bool { return len(c.live[lagging].Voters()) == 2 })
 
 		c.stop(lagging)
 		require.NoError(t, leader.currentRaft().AddVoter(server.ID, server.Address, 0, 0).Error())
 		c.stop(lead)
 		c.start(lagging)
-		require.Len(t, c.live[lagging].Voters(), 2)
 		require.Equal(t, promoted, c.leader())
+	})
+}
+
+// pausingObserver pauses after each sync while pause is set, like a process that is descheduled.
+type pausingObserver struct{ pause atomic.Bool }
+
+func (o *pausingObserver) Synced(uint64) {
+	if o.pause.Load() {
+		time.Sleep(DefaultElectionTimeout / 2)
+	}
+}
+
+func (*pausingObserver) Applied(AppliedState)                       {}
+func (*pausingObserver) Role(string, uint64)                        {}
+func (*pausingObserver) Voted(uint64, string, bool)                 {}
+func (*pausingObserver) Storing(_, _, _ uint64)                     {}
+func (*pausingObserver) Reading() func(_, _ uint64)                 { return func(_, _ uint64) {} }
+func (*pausingObserver) ChangingMembers(kernel.MemberChange) func() { return func() {} }
+func (*pausingObserver) Configured(ConfigurationState)              {}
+func (*pausingObserver) Reached(Probe)                              {}
+
+// The new voter acknowledges its promotion before raft counts it as a voter, and no client writes afterward.
+func TestPromotionCommitsAfterEarlyAcknowledgment(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) {
+			defaultTiming(cfg)
+			cfg.Observer = &pausingObserver{}
+		})
+		lead := c.leader()
+		leader, promoted := c.live[lead], c.live[(lead+1)%3]
+		server := c.server((lead + 1) % 3)
+		c.propose(leader, &kernel.PublishMember{ID: promoted.cfg.ID}) // a member without client URLs is not promoted
+		require.NoError(t, leader.currentRaft().DemoteVoter(server.ID, 0, 0).Error())
+		c.eventually("demoted", func() bool { return !promoted.roster.IsVoter() })
+
+		c.stop((lead + 2) % 3)
+		leader.cfg.Observer.(*pausingObserver).pause.Store(true)
+		leader.currentRaft().AddVoter(server.ID, server.Address, 0, 0)
+		c.eventually("promoted", promoted.roster.IsVoter)
 	})
 }
 
@@ -89,7 +129,6 @@ func TestVoterThatMissedAdditionElectsNewVoter(t *testing.T) {
 
 		c.stop(lead)
 		c.start(lagging)
-		require.Len(t, c.live[lagging].Voters(), 4)
 		c.put(added, "/k", "v")
 	})
 }

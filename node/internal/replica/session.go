@@ -81,7 +81,10 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 				// The opening entry failed, although this member is still the leader.
 				m.openSession(rf)
 			}
-			if m.state.hasTTLs.Load() || m.state.compactionDue() {
+			// raft v1.8.0 ignores a new voter's acknowledgment of its promotion if it arrives very early. Any later entry then
+			// commits the promotion.
+			needsEntry := rf.LastIndex() > rf.CommitIndex() && !m.batcher.hasInflight()
+			if m.state.hasTTLs.Load() || m.state.compactionDue() || needsEntry {
 				m.batcher.expire()
 			}
 			m.restores.supervise()
