@@ -50,6 +50,21 @@ func SuccessorIndex(index tree.Index, savedAt, now int64) tree.Index {
 	return max(index+indexStep+min(age, maxIndexAge), current)
 }
 
+// MaxRecoveries is the number of recoveries that a state records. Older ones are dropped.
+const MaxRecoveries = 64
+
+// Recovery records a call of [State.KeepOnlyMember], so that members of the old cluster can recognize its successor.
+type Recovery struct {
+	// From is the lineage that the recovery has replaced, and Survivor the ID of the member that it has kept. Neither is zero.
+	From     Lineage
+	Survivor uint64
+}
+
+// Standalone reports whether the cluster has never had a second member, a recovery or a restore while it was running.
+func (s *State) Standalone() bool {
+	return len(s.cluster.members) <= 1 && len(s.cluster.removed) == 0 && len(s.recoveries) == 0 && s.swapped.id == ""
+}
+
 // KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all
 // members but self, adding or promoting self if necessary, and sets a new lineage so that the logs of the lost members
 // are rejected. Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for
@@ -67,6 +82,10 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	}
 	s.cluster.update(self.ID, func(m *Member) { m.Learner = false })
 
+	if s.lineage != (Lineage{}) {
+		excess := max(0, len(s.recoveries)+1-MaxRecoveries)
+		s.recoveries = append(slices.Clip(s.recoveries[excess:]), Recovery{From: s.lineage, Survivor: self.ID})
+	}
 	s.level = BuildFeatureLevel
 	s.lineage = lineage
 	s.staging = nil

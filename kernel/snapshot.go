@@ -34,6 +34,7 @@ const (
 	recordState        = 'S'
 	recordMember       = 'M'
 	recordRemoved      = 'R'
+	recordRecovery     = 'P'
 	recordLabel        = 'L'
 	recordSettings     = 'C'
 	recordAccess       = 'A'
@@ -53,25 +54,26 @@ const (
 
 // recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
 const (
-	recordOrder   = "SMRLCAUKNVEJTBHGWZ"
+	recordOrder   = "SMRPLCAUKNVEJTBHGWZ"
 	singleRecords = "SAJTBZ"
 )
 
 // Snapshot is a point-in-time copy of a state. It can be serialized while the state continues to change.
 type Snapshot struct {
-	tree     tree.Tree
-	v3       V3
-	events   []*tree.Event
-	members  []Member
-	removed  []uint64
-	labels   []Label
-	settings []MemberSettings
-	secrets  []Secret
-	access   *access.Access
-	logins   *access.Logins
-	head     []byte // the encoded state record
-	job      []byte // the encoded record of the last job, if any
-	restore  []byte // the encoded restore record, if any
+	tree       tree.Tree
+	v3         V3
+	events     []*tree.Event
+	members    []Member
+	removed    []uint64
+	recoveries []Recovery
+	labels     []Label
+	settings   []MemberSettings
+	secrets    []Secret
+	access     *access.Access
+	logins     *access.Logins
+	head       []byte // the encoded state record
+	job        []byte // the encoded record of the last job, if any
+	restore    []byte // the encoded restore record, if any
 
 	stagedNodes   *tree.Tree // nil unless a restore is in progress
 	stagedSecrets []Secret
@@ -89,6 +91,7 @@ func (s *State) Snapshot() *Snapshot {
 		events:       s.history.All(),
 		members:      s.cluster.members,
 		removed:      s.cluster.removed,
+		recoveries:   s.recoveries,
 		labels:       s.cluster.labels,
 		secrets:      s.secrets,
 		access:       s.access,
@@ -292,7 +295,7 @@ func (sn *Snapshot) records(visitRecord func([]byte), visitNode func(*tree.Node)
 	visitRecord(appendEnd(buf[:0], counts))
 }
 
-// clusterRecords calls visit for the records of the members, their labels and settings, users and roles, logins and secrets.
+// clusterRecords calls visit for the records of the members, recoveries, labels, settings, users and roles, logins and secrets.
 func (sn *Snapshot) clusterRecords(visit func(record []byte)) {
 	for i := range sn.members {
 		visit(appendMember([]byte{recordMember}, &sn.members[i]))
@@ -301,6 +304,10 @@ func (sn *Snapshot) clusterRecords(visit func(record []byte)) {
 	for _, id := range sn.removed {
 		buf = binary.BigEndian.AppendUint64(append(buf[:0], recordRemoved), id)
 		visit(buf)
+	}
+	for _, recovery := range sn.recoveries {
+		buf = append(append(buf[:0], recordRecovery), recovery.From[:]...)
+		visit(binary.BigEndian.AppendUint64(buf, recovery.Survivor))
 	}
 	for i := range sn.labels {
 		buf = appendLabel(append(buf[:0], recordLabel), &sn.labels[i])

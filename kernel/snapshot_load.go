@@ -83,6 +83,8 @@ func (l *loader) load(record []byte) error {
 		l.loadMember(r)
 	case recordRemoved:
 		l.loadRemoved(r)
+	case recordRecovery:
+		l.loadRecovery(r)
 	case recordLabel:
 		l.loadLabel(r)
 	case recordSettings:
@@ -236,6 +238,18 @@ func (l *loader) loadRemoved(r *wire.Reader) {
 		return
 	}
 	l.s.cluster.removed = append(l.s.cluster.removed, id)
+}
+
+// loadRecovery adds the next recovery. It reports errors through r.
+func (l *loader) loadRecovery(r *wire.Reader) {
+	var recovery Recovery
+	r.Fill(recovery.From[:])
+	recovery.Survivor = r.Uint64()
+	if recovery.From == (Lineage{}) || recovery.Survivor == 0 || len(l.s.recoveries) >= MaxRecoveries {
+		r.Fail("a recovery")
+		return
+	}
+	l.s.recoveries = append(l.s.recoveries, recovery)
 }
 
 // loadNode adds the next v2 node, which must not be newer than the store. It reports errors through r.

@@ -32,6 +32,8 @@ type State struct {
 	level    int // see ClusterFeatureLevel
 	lineage  Lineage
 
+	recoveries []Recovery // oldest first; copied on write, because views share it
+
 	otherSize int64 // size of secrets and access; see Usage
 
 	staging *staging // nil unless a restore is in progress

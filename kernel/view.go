@@ -28,6 +28,8 @@ type View struct {
 	// FeatureLevel and Lineage are the results of [State.ClusterFeatureLevel] and [State.Lineage].
 	FeatureLevel int
 	Lineage      Lineage
+	// Recoveries lists the latest recoveries that have led to Lineage, oldest first.
+	Recoveries []Recovery
 	// Restoring describes the restore in progress, and Restored is the ID of the last completed one.
 	Restoring Restoring
 	Restored  string
@@ -60,6 +62,7 @@ func (s *State) View() *View {
 		ClusterVersion: s.version,
 		FeatureLevel:   s.level,
 		Lineage:        s.lineage,
+		Recoveries:     s.recoveries,
 		Restoring:      s.Restoring(),
 		Restored:       s.swapped.id,
 		Job:            s.job,
