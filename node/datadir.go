@@ -40,6 +40,10 @@ const TLSDir = datadir.TLSDir
 // has locked the directory, which is not an error.
 func CheckDataDir(dir string) (inUse bool, err error) { return datadir.Check(dir) }
 
+// CheckStart returns the warnings and the error that [Node.Start] would report for a static member or server before it
+// queries its peers or opens its log. It changes nothing.
+func CheckStart(cfg ClusterConfig) (warnings []string, err error) { return cluster.CheckStart(cfg) }
+
 // HasMember reports whether dir contains the data of a member that has run before or was restored.
 func HasMember(dir string) bool { return datadir.HasMember(dir) }
 

@@ -34,6 +34,9 @@ var (
 	ErrNotMember = cluster.ErrNotMember
 	// ErrSelfRemoved means that this member was permanently removed from its cluster.
 	ErrSelfRemoved = replica.ErrRemoved
+	// ErrSuperseded means that this member has stopped in favor of another cluster: one that was recovered from its
+	// own, or the one to which it belonged before it lost its data. It cannot start again without a [Recovery].
+	ErrSuperseded = cluster.ErrSuperseded
 )
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.
@@ -100,7 +103,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
 	cfg.Fatal = func(err error) {
-		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) { // a removal is not fatal: shut down gracefully
+		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) || errors.Is(err, ErrSuperseded) { // shut down gracefully
 			n.finish(err)
 		} else {
 			n.cfg.Fatal(err)

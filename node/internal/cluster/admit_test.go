@@ -209,6 +209,7 @@ func TestClientAgentDropsMemberWhoseAddressIsReused(t *testing.T) {
 		stale := b.Self()
 		b.end()
 		c.start("b", func(cfg *Config) {
+			cfg.Name = "other"
 			cfg.DataDir += "-other"
 			cfg.Bootstrap = true
 		}).waitForVoters(1)

@@ -2,47 +2,23 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
-	"holdfast/node/internal/wait"
 )
 
-// This file implements --bootstrap and --bootstrap-expect. It queries the other nodes, and package formation decides.
+// This file implements --bootstrap-expect. It queries the other nodes, and package formation decides.
 
 // NewMemberID returns a random, nonzero member ID.
 func NewMemberID() uint64 { return formation.NewMemberID() }
 
-// mayBootstrap reports whether a new server with --bootstrap may create a cluster. It returns false if the join list
-// leads to an existing cluster, and waits while that is unknown. This protects against a leftover flag on a server that
-// has lost its disk.
-func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
-	for ctx.Err() == nil {
-		responses := mgr.querier.query(ctx, mgr.cfg.joinList())
-		peer, err := responses.namedCluster()
-		// namedCluster fails only if the join addresses belong to several clusters.
-		clusterExists := peer != nil || err != nil
-		if clusterExists {
-			mgr.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
-			return false, nil
-		}
-		if mgr.bootstrapper.MayCreateAlone(newSurvey(responses, nil)) {
-			return true, nil
-		}
-		wait.Sleep(ctx, rejoinInterval)
-	}
-	return false, ctx.Err()
-}
-
 // singleMemberIdentity returns the identity for creating a single-member cluster.
-func (mgr *Manager) singleMemberIdentity() (datadir.Identity, error) {
-	addr, err := hostPort(mgr.cfg.peerURL())
+func (mgr *Manager) singleMemberIdentity() datadir.Identity {
 	id := mgr.memberID()
-	return formation.NewIdentity(id, []members.Peer{{ID: id, Addr: addr}}), err
+	return formation.NewIdentity(id, []members.Peer{{ID: id, Addr: mgr.cfg.peerAddr()}})
 }
 
 // expectServers takes one step toward creating the cluster with --bootstrap-expect.

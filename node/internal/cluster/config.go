@@ -18,7 +18,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Errors returned by Start, wrapped with advice for the operator.
+// Errors returned by StartManager, wrapped with advice for the operator.
 var (
 	// ErrBootstrapped means that this member has no log, but its peers report that it has run before.
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
@@ -31,6 +31,9 @@ var (
 	ErrOtherMember = errors.New("the directory belongs to another member")
 	// ErrNotMember means that this member is not in the cluster's member table.
 	ErrNotMember = errors.New("not a member of the cluster")
+	// ErrSuperseded means that this member has met a cluster that takes the place of its own. It is also passed to
+	// Config.Fatal at that moment.
+	ErrSuperseded = errors.New("stopped in favor of another cluster")
 	// ErrRecovering means that a recovery of the data directory was interrupted.
 	ErrRecovering = errors.New("a previous recovery was interrupted")
 )
@@ -95,7 +98,7 @@ type Config struct {
 	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
 	// DefaultBootstrapTimeout.
 	BootstrapTimeout time.Duration
-	// Mode determines how the node finds its cluster. The fields below are used only by StartManager, not by Start.
+	// Mode determines how the node finds its cluster.
 	Mode Mode
 	// Datacenter must be the same on all nodes that join each other. Default: DefaultDatacenter.
 	Datacenter string
@@ -196,3 +199,39 @@ func (c *Config) anonymousClient() peer.Client {
 
 // formatID formats a member ID as in log messages.
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
+
+// validate returns an error if a peer URL is invalid, or if the name, the URLs or the settings cannot be published.
+func (c *Config) validate() error {
+	self := kernel.Member{ID: 1, Name: c.Name, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs}
+	if _, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: self}); err != nil {
+		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
+	}
+	if _, err := kernel.AppendCommand(nil, new(kernel.PublishSettings(c.settings()))); err != nil {
+		return fmt.Errorf("start: invalid settings: %w", err)
+	}
+	for _, initial := range c.Initial {
+		if _, err := hostPort(initial.peerURL()); err != nil {
+			return err
+		}
+	}
+	_, err := hostPort(c.peerURL())
+	return err
+}
+
+// initialMembers returns Initial or its default.
+func (c *Config) initialMembers() []InitialMember {
+	if len(c.Initial) == 0 {
+		return []InitialMember{{Name: c.Name, PeerURLs: c.PeerURLs}}
+	}
+	return c.Initial
+}
+
+// otherInitialAddrs returns the peer addresses in Initial, except those that this node advertises.
+func (c *Config) otherInitialAddrs() (addrs []string) {
+	for _, initial := range c.Initial {
+		if addr := string(members.PeerAddr(initial.peerURL())); !hasAddr(c.PeerURLs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}

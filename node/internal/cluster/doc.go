@@ -10,6 +10,9 @@
 // cannot start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] creates a
 // single-member cluster from a stopped member, and [RestoredMember] creates the members of a cluster from a snapshot.
 //
+// What a start does is one pure function of the flags, the disk and the peers' responses: see plan.go. split.go stops a
+// member that meets the cluster that has taken its place.
+//
 // The [Manager] is the entry point. Its methods are in one file per operation: bootstrap.go, enter.go, join.go and
 // idle.go on the joining side, admit.go on the member's side, and leave.go. Every dial goes through resolver.go, which
 // falls back to the last known address of a host name.
@@ -18,7 +21,8 @@
 //
 //	node          a running process
 //	member        a node in the raft configuration: a voter or a learner
-//	idle server   a node that is waiting to become a member
+//	standalone    a member that created an empty cluster alone, and has never had another member, a restore or a recovery
+//	idle server a node that is waiting to become a member
 //	client agent  a node that stores nothing, and proxies requests
 //	replica       the part of a member that runs raft: see package node/internal/replica
 package cluster

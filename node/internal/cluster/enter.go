@@ -88,7 +88,7 @@ func (mgr *Manager) prepareEntry(e *Entry) (datadir.Identity, error) {
 	case e.Data != nil: // the adopted data includes the identity
 		return datadir.Identity{}, mgr.adopt(e.Data)
 	default:
-		return mgr.singleMemberIdentity()
+		return mgr.singleMemberIdentity(), nil
 	}
 }
 

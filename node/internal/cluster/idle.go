@@ -201,7 +201,7 @@ func (mgr *Manager) memberID() uint64 {
 
 // becomeMember starts the member of a formerly idle server with the identity that Wait received from Manager.admitted.
 // Any earlier member's data is set aside.
-func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Member, error) {
+func (mgr *Manager) becomeMember(id datadir.Identity) (*Member, error) {
 	// A server that has adopted the data of a stopped member finds its identity in the data directory.
 	hasNewIdentity := id.Member != 0
 	if hasNewIdentity {
@@ -214,13 +214,20 @@ func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Mem
 				formerDir)
 		}
 		mgr.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
+		mgr.mu.Lock()
+		id.UID = mgr.entry.Replaces
+		mgr.mu.Unlock()
+	} else {
+		var err error
+		if id, _, err = datadir.LoadIdentity(mgr.cfg.DataDir); err != nil {
+			return nil, err
+		}
 	}
 
 	mgr.mu.Lock()
 	id.Labels = mgr.entry.Labels
-	id.UID = mgr.entry.Replaces
 	mgr.mu.Unlock()
-	member, err := startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, &id)
+	member, err := startMember(mgr.cfg, mgr.dir, mgr.mux, id, !hasNewIdentity)
 	if err != nil {
 		return nil, err
 	}
@@ -317,74 +324,35 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 	return nil
 }
 
-// openIdleServer opens a server that is not a member, and creates a cluster if Config.Bootstrap is in effect. If hasLog
-// is set, the data directory contains the log of the former member id.
-func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, hasLog bool) error {
-	mgr.bootstrapper.Reset()
-	oldDataDirs, err := datadir.FormerDirs(mgr.cfg.DataDir)
-	if err != nil {
+// becomeIdle executes actionIdle.
+func (mgr *Manager) becomeIdle(d disk, next plan) error {
+	if next.ignoreBootstrap {
+		mgr.cfg.Bootstrap = false
+		mgr.cfg.BootstrapExpect = 0
+	}
+	oldDataDirs := d.Former
+	if d.HasLog {
+		oldDataDirs = append([]string{mgr.cfg.DataDir}, oldDataDirs...)
+		mgr.bootstrapper.Reset()
+	} else if err := mgr.bootstrapper.Load(); err != nil {
 		return err
 	}
+	mgr.hasData = len(oldDataDirs) > 0
+	mgr.wasLearner = d.Identity.Learner
 
-	if !hasLog {
-		if err := mgr.bootstrapper.Load(); err != nil {
-			return err
-		}
+	if movedWhileJoining(&mgr.cfg, d.Identity) {
+		mgr.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",
+			d.Identity.JoinAddr)
+		mgr.formerID = d.Identity.Member
 	}
-	mgr.hasData = hasLog || len(oldDataDirs) > 0
-	mgr.wasLearner = id.Learner
-	if mgr.cfg.Bootstrap && !mgr.hasData {
-		mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx)
-		if err != nil {
-			return err
-		}
-		if mgr.cfg.Bootstrap {
-			return mgr.createSingleMemberCluster(ctx)
-		}
-	}
-
-	if id.Removed {
+	if d.Identity.Removed {
 		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
 			mgr.cfg.DataDir)
 	}
-	if hasLog {
-		oldDataDirs = append([]string{mgr.cfg.DataDir}, oldDataDirs...)
-	}
-
 	if err := mgr.loadFormerAccess(oldDataDirs); err != nil {
 		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
 			err)
 	}
-	unreportedBootstrap := mgr.cfg.Bootstrap && !hasLog // with a log, openServer has already warned about the flag
-	wouldBootstrap := mgr.cfg.BootstrapExpect > 0 || unreportedBootstrap
-	if mgr.hasData && wouldBootstrap {
-		mgr.ignoreBootstrap(oldDataDirs[0])
-	}
-
-	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
-	if err != nil {
-		return err
-	}
 	mgr.mux.Listener(transport.ProtoLink) // queue connections from a new leader until the replica has started
 	return nil
-}
-
-// createSingleMemberCluster starts this server as the only member of a new cluster.
-func (mgr *Manager) createSingleMemberCluster(ctx context.Context) error {
-	mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
-	id, err := mgr.singleMemberIdentity()
-	if err != nil {
-		return err
-	}
-	mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &id)
-	return err
-}
-
-// ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
-// had all left would start over without their data.
-func (mgr *Manager) ignoreBootstrap(dir string) {
-	mgr.cfg.Bootstrap = false
-	mgr.cfg.BootstrapExpect = 0
-	mgr.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
-		dir, dir)
 }

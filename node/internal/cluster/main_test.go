@@ -132,10 +132,19 @@ func eventually(t *testing.T, what string, condition func() bool) {
 	}
 }
 
+// openMember starts a static member without the rest of a node.
+func openMember(ctx context.Context, cfg Config) (*Member, error) {
+	mgr := newManager(cfg)
+	if err := mgr.open(ctx); err != nil {
+		return nil, errors.Join(err, mgr.Close())
+	}
+	return mgr.member, nil
+}
+
 // start starts a member, which must succeed. The test or its cleanup closes it.
 func start(t *testing.T, cfg Config) *running {
 	t.Helper()
-	m, err := Start(context.Background(), cfg)
+	m, err := openMember(context.Background(), cfg)
 	require.NoError(t, err)
 	r := &running{Member: m}
 	t.Cleanup(func() { r.closeOnce(t) })

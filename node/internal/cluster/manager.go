@@ -62,8 +62,18 @@ type Manager struct {
 }
 
 // StartManager starts a node. For a static member, a restart or Config.Bootstrap, the member is running when it
-// returns. Other servers are idle; see [Manager.Wait].
+// returns. Other servers are idle; see [Manager.Wait]. Errors wrap the sentinel errors of this package and package wal,
+// and add advice for the operator.
 func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
+	mgr := newManager(cfg)
+	if err := mgr.start(ctx); err != nil {
+		return nil, errors.Join(err, mgr.Close())
+	}
+	return mgr, nil
+}
+
+// newManager returns a manager that has not opened anything yet.
+func newManager(cfg Config) *Manager {
 	mgr := &Manager{
 		cfg:      cfg,
 		dir:      datadir.New(cfg.DataDir),
@@ -91,10 +101,7 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 		Log:     cfg.Log,
 	})
 	mgr.tracker.view.Store(&clusterView{})
-	if err := mgr.start(ctx); err != nil {
-		return nil, errors.Join(err, mgr.Close())
-	}
-	return mgr, nil
+	return mgr
 }
 
 // verify checks that a server is assigned at most one identity, and only under a claim.
@@ -144,58 +151,6 @@ func (mgr *Manager) start(ctx context.Context) error {
 	return nil
 }
 
-// open opens the peer port, and starts the member unless this node is a client agent or an idle server.
-func (mgr *Manager) open(ctx context.Context) (err error) {
-	switch mgr.cfg.Mode {
-	case Static:
-		mgr.member, err = Start(ctx, mgr.cfg)
-	case Server:
-		err = mgr.openServer(ctx)
-	case Client:
-		mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
-	}
-	if mgr.member != nil {
-		mgr.mux = mgr.member.mux
-	}
-	return err
-}
-
-// openServer restarts the member in the data directory. If there is none, it creates a single-member cluster or leaves
-// the server idle.
-func (mgr *Manager) openServer(ctx context.Context) error {
-	if err := checkLimits(mgr.cfg); err != nil {
-		return err
-	}
-	if err := openDataDir(ctx, &mgr.cfg, mgr.dir); err != nil {
-		return err
-	}
-	if err := forceNewCluster(ctx, mgr.cfg, mgr.dir); err != nil {
-		return err
-	}
-
-	id, hasLog, err := datadir.LoadIdentity(mgr.cfg.DataDir)
-	if err != nil {
-		return err
-	}
-	if hasLog && mgr.cfg.Bootstrap {
-		mgr.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag",
-			mgr.cfg.DataDir)
-	}
-
-	movedWhileJoining := id.JoinAddr != "" && id.JoinAddr != mgr.cfg.peerAddr()
-	if hasLog && movedWhileJoining {
-		// The cluster cannot reach the new address, and this server's log may list no member to notify, so the server
-		// must join again.
-		mgr.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",
-			id.JoinAddr)
-		mgr.formerID = id.Member
-	} else if hasLog && !id.Removed {
-		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil /* mux */, nil /* id */)
-		return err
-	}
-	return mgr.openIdleServer(ctx, id, hasLog)
-}
-
 // wake triggers an iteration of the reconciler.
 func (mgr *Manager) wake() {
 	select {
@@ -220,7 +175,7 @@ func (mgr *Manager) Wait(ctx context.Context) (*Member, error) {
 	}
 	select {
 	case id := <-mgr.admitted:
-		return mgr.becomeMember(ctx, id)
+		return mgr.becomeMember(id)
 	case <-ctx.Done():
 	case <-mgr.done:
 	}

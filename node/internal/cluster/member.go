@@ -38,44 +38,19 @@ type Member struct {
 	removal           sync.Once
 	stop              context.CancelFunc
 	wg                sync.WaitGroup
+
+	// otherClusters holds the members of other clusters that have yet to be queried, and metOtherCluster signals an addition.
+	otherClusters   addrSet
+	metOtherCluster chan struct{}
 }
 
-// Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinel errors of this package and
-// package wal, and add advice for the operator.
-func Start(ctx context.Context, cfg Config) (*Member, error) {
-	if err := checkLimits(cfg); err != nil {
-		return nil, err
-	}
-	dir := datadir.New(cfg.DataDir)
-	if err := openDataDir(ctx, &cfg, dir); err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	if err := forceNewCluster(ctx, cfg, dir); err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	mux, err := awaitNoFormerCluster(ctx, &cfg)
-	if err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	m, err := startMember(ctx, cfg, dir, mux, nil /* id */)
-	if err != nil && mux != nil {
-		err = errors.Join(err, mux.Close())
-	}
-	return m, err
-}
-
-// startMember starts a member in an open directory. mux is an already open peer port and id an already assigned
-// identity; either may be nil. On failure, the lock is released.
-func startMember(
-	ctx context.Context, cfg Config, dir *datadir.Dir, mux *transport.Mux, id *datadir.Identity,
-) (*Member, error) {
-	if len(cfg.Initial) == 0 {
-		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
-	}
-
-	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{})}
+// startMember starts the member id in an open directory, on an open peer port. restart reports whether id was loaded from
+// that directory. On failure, the lock is released and the port is closed.
+func startMember(cfg Config, dir *datadir.Dir, mux *transport.Mux, id datadir.Identity, restart bool) (*Member, error) {
+	cfg.Initial = cfg.initialMembers()
+	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{}), metOtherCluster: make(chan struct{}, 1)}
 	m.SetDeadServerAfter(cfg.DeadServerAfter)
-	if err := m.open(ctx, id); err != nil {
+	if err := m.open(id, restart); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 
@@ -86,6 +61,7 @@ func startMember(
 		in.setUp(background)
 		in.maintainSettings(background)
 	})
+	m.wg.Go(func() { m.watchOtherClusters(background) })
 	if cfg.Existing && cfg.Mode != Server {
 		m.wg.Go(func() { m.awaitFirstEntry(background) })
 	}
@@ -99,49 +75,13 @@ func (m *Member) initializer() *initializer {
 	return &initializer{cfg: &m.cfg, id: m.id, identity: m.identity, replica: m.replica, settingsCommand: m.settingsCommand}
 }
 
-// checkLimits returns an error if the name, the URLs or the settings cannot be published.
-func checkLimits(cfg Config) error {
-	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
-		ID: 1, Name: cfg.Name, PeerURLs: cfg.PeerURLs, ClientURLs: cfg.ClientURLs,
-	}})
-	if err != nil {
-		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
-	}
-	settings := cfg.settings()
-	if _, err := kernel.AppendCommand(nil, new(kernel.PublishSettings(settings))); err != nil {
-		return fmt.Errorf("start: invalid settings: %w", err)
-	}
-	return nil
-}
-
-// open starts the replica. It can be repeated safely after an interrupted start. assigned is the identity of a
-// formerly idle server, or nil.
-func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
-	addr, err := hostPort(m.cfg.peerURL())
-	if err != nil {
-		return err
-	}
-	id, restart, err := identify(ctx, &m.cfg, assigned)
-	if err != nil {
-		return err
-	}
-	if id.Removed {
-		return m.cfg.errRemoved(id.Member)
-	}
-
+// open starts the replica. It can be repeated safely after an interrupted start.
+func (m *Member) open(id datadir.Identity, restart bool) (err error) {
 	forcedChanged := id.Forced != m.cfg.ForceNewCluster
 	id.Forced = m.cfg.ForceNewCluster
 	m.id = id.Member
 	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
-	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
-	if m.mux != nil {
-		m.mux.SetIdentity(self)
-	} else {
-		m.mux, err = listenPeer(m.cfg, self)
-		if err != nil {
-			return err
-		}
-	}
+	m.mux.SetIdentity(clusterIdentity(id))
 
 	// Save a new identity before the log is created. Labels must be saved too, because they are not published yet.
 	if !restart || len(id.Labels) > 0 || forcedChanged {
@@ -150,7 +90,7 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 		}
 	}
 
-	m.replica, err = replica.Open(m.replicaConfig(id, addr))
+	m.replica, err = replica.Open(m.replicaConfig(id))
 	if err != nil {
 		return errors.Join(withDamageAdvice(err, m.cfg.DataDir, id, adviceReplace), m.mux.Close())
 	}
@@ -187,27 +127,22 @@ func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 	return m.dir.LinkMember()
 }
 
-// replicaConfig returns the configuration of the replica with the given identity and peer address. The peer port must
-// be open.
-func (m *Member) replicaConfig(id datadir.Identity, peerAddr string) replica.Config {
+// replicaConfig returns the configuration of the replica with the given identity.
+func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 	config := m.cfg.Replica
 	config.Name = m.cfg.Name
 	config.CapacityBytes = uint64(m.cfg.CapacityBytes)
 	config.Network = m.cfg.Network
 	config.Log = m.cfg.Log.Module("replica")
 	config.Dir = datadir.RaftPath(m.cfg.DataDir)
-	config.Addr = peerAddr
+	config.Addr = m.cfg.peerAddr()
 	config.Mux = m.mux
 	config.Fatal = m.fatal
 	config.ID = id.Member
 	config.ClusterID = id.Cluster
 	config.Voters = id.Voters
-	for _, initial := range m.cfg.Initial {
-		addr, err := hostPort(initial.peerURL())
-		if err == nil && addr != peerAddr {
-			config.Peers = append(config.Peers, addr)
-		}
-	}
+	config.Peers = m.cfg.otherInitialAddrs()
+	config.OnOtherCluster = m.noteOtherCluster
 
 	config.SaveLineage = func(l kernel.Lineage) error {
 		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
@@ -216,7 +151,17 @@ func (m *Member) replicaConfig(id datadir.Identity, peerAddr string) replica.Con
 	config.SaveHadLog = func(members []uint64) error {
 		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
 	}
+	if id.Standalone {
+		config.ClearStandalone = sync.OnceValue(func() error {
+			return m.identity.Update(func(id *datadir.Identity) { id.Standalone = false })
+		})
+	}
 	return config
+}
+
+// clusterIdentity returns what the member id presents to its peers. id is zero for a node without a cluster.
+func clusterIdentity(id datadir.Identity) transport.ClusterIdentity {
+	return transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
 }
 
 // listenPeer opens the peer ports.
@@ -311,48 +256,6 @@ func (m *Member) verify() error {
 func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
-
-// identify returns this member's identity. assigned is the identity of a formerly idle server. If assigned is nil or
-// has no member ID, the identity comes from the data directory, flags or peers. restart reports whether it was loaded
-// from the directory.
-func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id datadir.Identity, restart bool, err error) {
-	if assigned != nil && assigned.Member != 0 {
-		return *assigned, false, nil
-	}
-	// On a restart, the bootstrap flags are ignored; see compareFlags.
-	id, restart, err = datadir.LoadIdentity(cfg.DataDir)
-	if err != nil {
-		return id, false, err
-	}
-
-	if restart {
-		if id.Recovering {
-			return id, true, fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
-				cfg.DataDir, ErrRecovering, cfg.DataDir)
-		}
-		if assigned != nil { // the data was adopted from another server
-			id.Labels = assigned.Labels
-		}
-		return id, true, nil
-	}
-
-	if cfg.Existing {
-		id, err = identifyExisting(ctx, cfg)
-		return id, false, err
-	}
-	id, err = identifyInitial(ctx, cfg)
-	return id, false, err
-}
-
-// errRemoved returns the error for a member that was removed from its cluster.
-func (c *Config) errRemoved(id uint64) error {
-	if c.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'",
-			c.DataDir, id, replica.ErrRemoved)
-	}
-	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
-		c.DataDir, id, replica.ErrRemoved)
-}
 
 // nameOf returns a member's name, or its ID if it has no name.
 func (m *Member) nameOf(id uint64) string {

@@ -107,7 +107,7 @@ func TestAddMembersAndRemoveLeader(t *testing.T) {
 		c.initial = append(c.initial, InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}})
 		cfg := c.growingConfig(1)
 		cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
-		_, err := Start(t.Context(), cfg)
+		_, err := openMember(t.Context(), cfg)
 		require.ErrorIs(t, err, replica.ErrRemoved)
 		require.NoError(t, os.RemoveAll(c.data(1)))
 		cfg = c.growingConfig(1)

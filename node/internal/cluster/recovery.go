@@ -18,7 +18,6 @@ import (
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
-	"holdfast/transport/latency"
 	"holdfast/transport/peer"
 )
 
@@ -231,7 +230,8 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member || s.ID == r.former }
 	isOnlyVoter := len(voters) == 1 && isSelf(voters[0]) && !r.Left
 	// A forced recovery also removes learners, as in etcd.
-	hasWork := r.Damage != nil || (r.options.force && (len(r.Others) > 0 || r.dir != r.target.Path()))
+	forced := r.options.force && (len(r.Others) > 0 || r.dir != r.target.Path())
+	hasWork := forced || r.Damage != nil || r.id.SupersededBy != nil
 	if isOnlyVoter && !hasWork {
 		if !r.options.acceptAlone {
 			return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
@@ -283,19 +283,21 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 func (r *Recovery) queryServers(
 	ctx context.Context, network transport.Network, servers []members.Peer,
 ) (running, foreign []string, err error) {
-	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
-	defer cancel()
 	infos := make([]replica.ClusterInfo, len(servers))
 	failures := make([]error, len(servers))
-	query := func(ctx context.Context, addr string) (replica.ClusterInfo, error) {
-		return replica.QueryClusterInfo(ctx, network, addr)
+	query := func(ctx context.Context, addr string) (reply, error) {
+		return queryPeer(ctx, network, addr, "" /* from */), nil
 	}
-
-	for reply := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
+	for result := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
+		server := result.Value
+		infos[result.Index] = server.ClusterInfo
 		// Any other error means that the server is down, which is expected during a recovery.
-		infos[reply.Index] = reply.Value
-		if transport.IsSettingsError(reply.Err) {
-			failures[reply.Index] = reply.Err
+		if transport.IsSettingsError(server.err) {
+			failures[result.Index] = server.err
+		}
+		if r.options.force && server.starting && server.ClusterID == r.id.Cluster && server.Lineage == r.id.Lineage {
+			failures[result.Index] = fmt.Errorf("%s is starting, and may have the flag too; set it on only one member, and stop the others first",
+				server.addr)
 		}
 	}
 
@@ -327,6 +329,8 @@ func (r *Recovery) Run() error {
 	r.id.Recovering = true
 	r.id.Removed = false
 	r.id.Learner = false
+	r.id.Standalone = false
+	r.id.SupersededBy = nil
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/members"
@@ -105,12 +104,10 @@ func TestRecoveryFromQuorumLossKeepsWrites(t *testing.T) {
 				require.ErrorIs(t, err, replica.ErrRemoved)
 				require.ErrorContains(t, err, "--initial-cluster-state existing")
 
-				logged := &logBuffer{}
-				cfg := c.staticConfig(2)
-				cfg.Log = logs.New(logs.Options{Output: logged})
-				start(t, cfg)
-				eventually(t, "the old member is refused", func() bool { return logged.contains("different clusters") })
-				c.startStatic(3)
+				start(t, c.mayStop(c.staticConfig(2)))
+				start(t, c.mayStop(c.staticConfig(3)))
+				c.awaitSuperseded()
+				c.awaitSuperseded()
 				requireKeys(t, first, append(keys, "/new")...)
 				members, _, _ := first.Replica().Cluster()
 				require.Len(t, members, 1)

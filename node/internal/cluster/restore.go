@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -96,41 +95,6 @@ func (r *RestoredMember) identity() (datadir.Identity, error) {
 	return id, nil
 }
 
-// openDataDir opens and locks a server's data directory. It converts a directory that etcdutl has restored, and checks
-// that a restored member may start.
-func openDataDir(ctx context.Context, cfg *Config, dir *datadir.Dir) error {
-	restore, err := readEtcdRestore(cfg) // before Open, which adds files to the directory
-	if err != nil {
-		return err
-	}
-	if err := dir.Open(cfg.Log); err != nil {
-		return err
-	}
-	if restore != nil && datadir.HasEtcdData(cfg.DataDir) { // another process may have converted it meanwhile
-		if err := restore.install(dir); err != nil {
-			return fmt.Errorf("convert the restored etcd data: %w", err)
-		}
-		cfg.Log.Infof("data directory: converted the snapshot that was restored into %s", cfg.DataDir)
-	}
-	id, _, err := datadir.LoadIdentity(cfg.DataDir)
-	if firstStart := id.Restored && !id.LogCreated; err != nil || !firstStart {
-		return withDiskAdvice(err)
-	}
-
-	if err := cfg.checkRestoredList(id); err != nil {
-		return err
-	}
-	if err := checkNotBootstrapped(ctx, cfg, id); err != nil {
-		return err
-	}
-	if len(id.Voters) == 1 {
-		return nil // a sole member is usually restored without a peer URL, and registers that of its flags
-	}
-	// As in etcd, the restored peer URL applies, because the others dial it. Only a later change of the flags moves it.
-	id.PeerURLs = cfg.PeerURLs
-	return datadir.SaveIdentity(cfg.DataDir, id)
-}
-
 // readEtcdRestore returns the member that etcdutl has restored into the data directory, or nil if there is no etcd data.
 // It changes nothing, so that a rejected directory remains usable by etcd and etcdutl.
 func readEtcdRestore(cfg *Config) (*RestoredMember, error) {
@@ -145,48 +109,5 @@ func readEtcdRestore(cfg *Config) (*RestoredMember, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	id, err := restore.identity()
-	if err != nil {
-		return nil, err
-	}
-	return restore, cfg.checkRestoredList(id)
-}
-
-// checkRestoredList returns an error if the flags of a restored member describe a member that its restore does not list.
-// The members that the operator has in mind would otherwise form separate clusters.
-//
-// The flags may omit members, because that splits nothing. kubeadm lists only the members that existed when a node
-// joined, and etcd's procedure starts restored members without a list.
-func (c *Config) checkRestoredList(id datadir.Identity) error {
-	addrs := members.Addrs(id.Voters, 0)
-	mismatch := func(format string, args ...any) error {
-		return fmt.Errorf("start: %s: %w: the snapshot was restored for the members at %s, but %s; on every member, move %s elsewhere and restore the snapshot with --name, --initial-advertise-peer-urls and an --initial-cluster that lists all members; if the restored list is right, correct the flags",
-			c.DataDir, ErrRestoreMismatch, strings.Join(addrs, ","), fmt.Sprintf(format, args...), datadir.RaftPath(c.DataDir))
-	}
-	alone := len(id.Voters) == 1
-
-	for _, v := range id.Voters {
-		if v.ID != id.Member && hasAddr(c.PeerURLs, v.Addr) {
-			return mismatch("this directory was restored for a member other than the one at %s", v.Addr)
-		}
-	}
-	for _, initial := range c.Initial {
-		restored := slices.ContainsFunc(addrs, func(addr string) bool { return hasAddr(initial.PeerURLs, addr) })
-		isSoleMember := alone && len(c.Initial) == 1 && initial.Name == c.Name
-		if alone && !isSoleMember && initial.Name == c.Name {
-			continue // report one of the other members
-		}
-		if !restored && !isSoleMember {
-			return mismatch("--initial-cluster lists %s=%s", initial.Name, initial.peerURL())
-		}
-	}
-	if c.BootstrapExpect > len(id.Voters) {
-		return mismatch("--bootstrap-expect is %d", c.BootstrapExpect)
-	}
-	for _, addr := range c.joinList() {
-		if alone && !hasAddr(c.PeerURLs, addr) {
-			return mismatch("--join or --retry-join lists %s", addr)
-		}
-	}
-	return nil
+	return restore, nil
 }

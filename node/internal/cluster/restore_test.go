@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -48,7 +47,7 @@ func (c *fixture) restore(state *kernel.State, numbers ...int) {
 func startAsync(t *testing.T, cfg Config) <-chan *running {
 	started := make(chan *running, 1)
 	go func() {
-		m, err := Start(t.Context(), cfg)
+		m, err := openMember(t.Context(), cfg)
 		if err != nil {
 			if t.Context().Err() == nil {
 				t.Error(err)
@@ -369,8 +368,8 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 		cfg := c.staticConfig(1)
 		cfg.ReadEtcdRestore = func(string) (*RestoredMember, error) { return member, nil }
 		open := func() error {
-			dir := datadir.New(cfg.DataDir)
-			return errors.Join(openDataDir(context.Background(), &cfg, dir), dir.Close())
+			mgr := newManager(cfg)
+			return errors.Join(mgr.openDataDir(), mgr.Close())
 		}
 		restore := func() error { return member.Create(cfg.DataDir) }
 

@@ -26,7 +26,7 @@ import (
 // startError starts a member, which must fail, and returns the error.
 func startError(t *testing.T, cfg Config) error {
 	t.Helper()
-	m, err := Start(context.Background(), cfg)
+	m, err := openMember(context.Background(), cfg)
 	if err == nil {
 		require.NoError(t, m.Close())
 	}
@@ -67,7 +67,7 @@ func TestStartIgnoresIncidentalFiles(t *testing.T) {
 					require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
 				}
 			}
-			m, err := Start(context.Background(), c.singleConfig("n1", dir))
+			m, err := openMember(context.Background(), c.singleConfig("n1", dir))
 			require.NoError(t, err)
 			require.NoError(t, m.Close())
 		}

@@ -40,7 +40,7 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 func TestSingleMemberKeepsWritesAcrossRestart(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		dir := filepath.Join(t.TempDir(), "data")
-		m, err := Start(context.Background(), c.singleConfig("n1", dir))
+		m, err := openMember(context.Background(), c.singleConfig("n1", dir))
 		require.NoError(t, err)
 		require.Equal(t, tree.Index(4), put(t, m, "/a", "1").Event.Index)
 		for range 200 {
@@ -48,7 +48,7 @@ func TestSingleMemberKeepsWritesAcrossRestart(t *testing.T) {
 		}
 		require.NoError(t, m.Close())
 
-		m, err = Start(context.Background(), c.singleConfig("n1", dir))
+		m, err = openMember(context.Background(), c.singleConfig("n1", dir))
 		require.NoError(t, err)
 		a := put(t, m, "/b", "3")
 		require.Equal(t, tree.Index(205), a.Event.Index)

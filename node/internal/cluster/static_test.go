@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"testing"
@@ -109,6 +110,13 @@ func TestStartRejectsOtherMembersDataDir(t *testing.T) {
 	})
 }
 
+// awaitFirstPlan returns the plan for a start with an empty data directory.
+func awaitFirstPlan(ctx context.Context, cfg Config) (plan, error) {
+	mgr := newManager(cfg)
+	next, err := mgr.awaitPlan(ctx, &cfg, disk{})
+	return next, errors.Join(err, mgr.Close())
+}
+
 // A member without a log decides from the responses of its two peers whether it may start. Their order is irrelevant.
 func TestFirstStartDependsOnPeerResponses(t *testing.T) {
 	var ids []uint64
@@ -139,9 +147,10 @@ func TestFirstStartDependsOnPeerResponses(t *testing.T) {
 					}
 				}
 				cfg := c.staticConfig(3)
-				_, err := identifyInitial(t.Context(), &cfg)
+				_, err := awaitFirstPlan(t.Context(), cfg)
 				require.ErrorIs(t, err, row.initial, "row %d", i)
-				_, err = identifyExisting(t.Context(), &cfg)
+				cfg.Existing = true
+				_, err = awaitFirstPlan(t.Context(), cfg)
 				require.ErrorIs(t, err, row.existing, "row %d", i)
 			})
 		}
@@ -154,7 +163,7 @@ func TestCanceledQueriesDecideNothing(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		cfg := c.staticConfig(3)
-		_, err := identifyInitial(ctx, &cfg)
+		_, err := awaitFirstPlan(ctx, cfg)
 		require.ErrorIs(t, err, context.Canceled)
 
 		r := &Recovery{id: datadir.Identity{Member: 1, Cluster: 7}, member: &replica.StoppedMember{}}

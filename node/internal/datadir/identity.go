@@ -34,6 +34,11 @@ type Identity struct {
 	// LogCreated. SavedAt is the time of that snapshot in Unix microseconds, or 0 if it is unknown.
 	Restored bool
 	SavedAt  int64
+	// Standalone is set if this member created an empty cluster alone, until that cluster gets another member, or is
+	// restored or recovered.
+	Standalone bool
+	// SupersededBy is set once this member has stopped in favor of another cluster. Only a recovery clears it.
+	SupersededBy *Successor
 	// Removed is set once the cluster has removed this member.
 	Removed bool
 	// Learner is set if this member was added as a learner and has not been promoted. It then rejoins as a learner.
@@ -57,6 +62,18 @@ type Identity struct {
 	UID    uint64
 }
 
+// JustRestored reports whether the member was created from a snapshot, and has not started yet.
+func (id Identity) JustRestored() bool { return id.Restored && !id.LogCreated }
+
+// Successor describes, for messages, the cluster in favor of which a member has stopped.
+type Successor struct {
+	// Addr is the peer address of one of its members, and Cluster describes its cluster ID and lineage.
+	Addr    string `json:"addr"`
+	Cluster string `json:"cluster"`
+	// ListedAs is the hexadecimal ID under which it lists the stopped member, or "" if it has removed that member.
+	ListedAs string `json:"listed_as,omitempty"`
+}
+
 // identityJSON is the JSON form of member/id. IDs are hexadecimal.
 type identityJSON struct {
 	Version    int         `json:"version"`
@@ -78,6 +95,9 @@ type identityJSON struct {
 	Moving     bool        `json:"moving,omitempty"`
 	Labels     []labelJSON `json:"labels,omitempty"`
 	UID        uint64      `json:"uid,omitempty"`
+
+	Standalone   bool       `json:"standalone,omitempty"`
+	SupersededBy *Successor `json:"superseded_by,omitempty"`
 }
 
 // labelJSON is the JSON form of a member or cluster label.
@@ -175,6 +195,8 @@ func decodeIdentity(path string, data []byte) (id Identity, err error) {
 	id.Recovering = file.Recovering
 	id.Salvage = file.Salvage
 	id.Forced = file.Forced
+	id.Standalone = file.Standalone
+	id.SupersededBy = file.SupersededBy
 	id.Learner = file.Learner
 	if id.Member, err = parseID(file.Member); err != nil {
 		return id, damaged(path, "member_id: "+err.Error())
@@ -248,6 +270,9 @@ func SaveIdentity(dir string, id Identity) error {
 		PeerURLs:   id.PeerURLs,
 		Moving:     id.Moving,
 		UID:        id.UID,
+
+		Standalone:   id.Standalone,
+		SupersededBy: id.SupersededBy,
 	}
 
 	if id.Lineage != (kernel.Lineage{}) {

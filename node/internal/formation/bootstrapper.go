@@ -47,6 +47,9 @@ type Peer struct {
 	Acceptor Acceptor
 }
 
+// Doubt returns why a cluster may exist although the survey found none, or nil.
+func (s *Survey) Doubt() error { return cmp.Or(s.Unknown, s.checkNoData()) }
+
 // checkNoData returns an error if any responding server holds data from a cluster that it has left, because that
 // cluster may still exist and only be temporarily down.
 func (s *Survey) checkNoData() error {
@@ -68,7 +71,7 @@ type Config struct {
 }
 
 // Bootstrapper decides whether an idle server may create a cluster, and with which servers. It also holds that server's
-// member ID. [Bootstrapper.Step] and [Bootstrapper.MayCreateAlone] must not be called concurrently.
+// member ID. [Bootstrapper.Step] must not be called concurrently.
 type Bootstrapper struct {
 	cfg        Config
 	waitReason string // last logged reason for waiting
@@ -145,16 +148,6 @@ func (b *Bootstrapper) Identity() (id datadir.Identity, ok bool) {
 		return id, false
 	}
 	return NewIdentity(own.ID, own.Voters), true
-}
-
-// MayCreateAlone reports whether a server with --bootstrap may create a single-member cluster, given a survey that
-// found no cluster. If it may not, the reason is logged.
-func (b *Bootstrapper) MayCreateAlone(s *Survey) bool {
-	if err := cmp.Or(s.Unknown, s.checkNoData()); err != nil {
-		b.logWait(err)
-		return false
-	}
-	return true
 }
 
 // Step takes one step toward creating a cluster of at least expect servers, unless a cluster may exist already.

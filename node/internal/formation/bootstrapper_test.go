@@ -42,9 +42,9 @@ func TestNoClusterIsCreatedIfOneMayExist(t *testing.T) {
 		assert.Len(t, others, 1, "%s: %v", name, err)
 	}
 	for _, responded := range [][]Peer{nil, enough} {
-		assert.True(t, b.MayCreateAlone(&Survey{Responded: responded, Down: 2}))
-		assert.False(t, b.MayCreateAlone(&Survey{Responded: responded, Unknown: assert.AnError}))
-		assert.False(t, b.MayCreateAlone(&Survey{Responded: append(responded, Peer{HasData: true})}))
+		assert.NoError(t, (&Survey{Responded: responded, Down: 2}).Doubt())
+		assert.Error(t, (&Survey{Responded: responded, Unknown: assert.AnError}).Doubt())
+		assert.Error(t, (&Survey{Responded: append(responded, Peer{HasData: true})}).Doubt())
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"holdfast/node/internal/members"
 )
 
-// NewIdentity returns the identity of an initial member of the cluster that consists of voters.
+// NewIdentity returns the identity of an initial member of the new, empty cluster that consists of voters.
 func NewIdentity(member uint64, voters []members.Peer) datadir.Identity {
-	return datadir.Identity{Member: member, Cluster: clusterIDOf(voters), Voters: voters}
+	return datadir.Identity{Member: member, Cluster: clusterIDOf(voters), Voters: voters, Standalone: len(voters) == 1}
 }
 
 // NewMemberID returns a random, nonzero member ID.

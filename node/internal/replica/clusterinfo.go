@@ -23,16 +23,25 @@ const (
 	UpToDate Freshness = "current"
 )
 
-// ClusterInfo is a member's description of its cluster, for new members.
+// ClusterInfo is a member's description of its cluster, for nodes outside it.
 type ClusterInfo struct {
+	// Member is the ID of the responding member.
+	Member    uint64
 	ClusterID uint64
 	// Lineage is the cluster's lineage, or zero if the responding member has not learned it yet.
 	Lineage   kernel.Lineage
 	Freshness Freshness
 	Members   []kernel.Member
+	// Recoveries lists the recoveries that have led to this lineage.
+	Recoveries []kernel.Recovery `json:",omitempty"`
 }
 
-var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{
+// clusterInfoRequest holds the parameter of [QueryClusterInfoFrom].
+type clusterInfoRequest struct {
+	From string `json:",omitempty"`
+}
+
+var clusterInfoMethod = peer.Method[clusterInfoRequest, ClusterInfo]{
 	Service: members.Service,
 	Name:    "cluster-info",
 	Access:  peer.Servers,
@@ -40,8 +49,14 @@ var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{
 
 // QueryClusterInfo queries the member at a peer address about its cluster. The caller need not belong to a cluster.
 func QueryClusterInfo(ctx context.Context, nw transport.Network, addr string) (ClusterInfo, error) {
+	return QueryClusterInfoFrom(ctx, nw, addr, "")
+}
+
+// QueryClusterInfoFrom is like [QueryClusterInfo]. A member that has addr in its configuration passes its own peer
+// address as from, so that the peer can query it in turn; see Config.OnOtherCluster. Other callers pass "".
+func QueryClusterInfoFrom(ctx context.Context, nw transport.Network, addr, from string) (ClusterInfo, error) {
 	anonymous := peer.Client{Network: nw, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
-	info, err := clusterInfoMethod.Call(ctx, anonymous, addr, struct{}{})
+	info, err := clusterInfoMethod.Call(ctx, anonymous, addr, clusterInfoRequest{From: from})
 	if err == nil && !slices.Contains([]Freshness{Empty, Behind, UpToDate}, info.Freshness) {
 		err = fmt.Errorf("unknown freshness %.32q", info.Freshness)
 	}

@@ -84,6 +84,12 @@ type Config struct {
 	// list changes, before any later entry is applied. Default: no-op.
 	HadLog     []uint64
 	SaveHadLog func([]uint64) error
+	// ClearStandalone, if not nil, is called after each entry once the state is no longer [kernel.State.Standalone]. An
+	// error stops the member.
+	ClearStandalone func() error
+	// OnOtherCluster is called with the address of a member of another cluster that has rejected a link. While there are
+	// no other members, it is also called with the address in a [QueryClusterInfoFrom]. It must not block. Default: no-op.
+	OnOtherCluster func(addr string)
 	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
 	// process. It is also called once with ErrRemoved, in which case a graceful shutdown is sufficient.
 	Fatal func(error)
@@ -149,6 +155,9 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.SaveLineage == nil {
 		c.SaveLineage = func(kernel.Lineage) error { return nil }
+	}
+	if c.OnOtherCluster == nil {
+		c.OnOtherCluster = func(string) {}
 	}
 	if c.SaveHadLog == nil {
 		c.SaveHadLog = func([]uint64) error { return nil }

@@ -419,7 +419,7 @@ func TestLaggingFollowerIsNotCurrent(t *testing.T) {
 			if isolated {
 				c.isolate(i)
 			}
-			info, err := r.serveClusterInfo(t.Context(), peer.Caller{}, struct{}{})
+			info, err := r.serveClusterInfo(t.Context(), peer.Caller{}, clusterInfoRequest{})
 			require.NoError(t, err)
 			assert.Equal(t, Behind, info.Freshness)
 

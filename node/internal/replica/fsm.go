@@ -222,6 +222,11 @@ func (f *fsm) applyConfiguration(l *raft.Log) {
 // applied. An error stops the member.
 func (f *fsm) adoptCluster(k *kernel.State) error {
 	f.journal.ObserveTable(k.Members(), f.gate.serving.Load())
+	if f.cfg.ClearStandalone != nil && !k.Standalone() {
+		if err := f.cfg.ClearStandalone(); err != nil {
+			return err
+		}
+	}
 	return f.peers.AdoptCluster(k)
 }
 

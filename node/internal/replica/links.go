@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/node/internal/members"
+	"holdfast/transport"
 	"holdfast/transport/link"
 	"holdfast/wal/durable"
 
@@ -27,7 +28,7 @@ func (r *Replica) connectLinks() {
 		MemberID:     string(members.ServerID(r.cfg.ID)),
 		Addr:         r.Addr,
 		Mux:          r.cfg.Mux,
-		Dial:         func(ctx context.Context, addr string) (net.Conn, error) { return r.peers.Dial(ctx, addr) },
+		Dial:         r.dialLink,
 		Peers:        r.linkedPeers,
 		Verified:     r.loadVerified(),
 		SaveVerified: r.saveVerified,
@@ -36,6 +37,15 @@ func (r *Replica) connectLinks() {
 		OnDisconnect: func(id string) { r.exits.onDisconnect(raft.ServerID(id)) },
 		OnError:      func(peer net.Addr, cause error) { r.peers.LogFailedLink(peer, cause) },
 	})
+}
+
+// dialLink opens one connection of a link.
+func (r *Replica) dialLink(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := r.peers.Dial(ctx, addr)
+	if errors.Is(err, transport.ErrForeign) {
+		r.cfg.OnOtherCluster(addr)
+	}
+	return conn, err
 }
 
 // Addr returns the host:port at which peers reach this member; see [members.Roster.Addr].

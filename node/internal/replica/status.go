@@ -149,8 +149,11 @@ func (r *Replica) Disk() *DiskReserve { return r.disk }
 
 // serveClusterInfo responds to QueryClusterInfo with the member table, and with how up to date that table is. The
 // freshness is Behind unless this member can show that it is up to date or empty.
-func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {
-	info := ClusterInfo{ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
+func (r *Replica) serveClusterInfo(_ context.Context, _ peer.Caller, req clusterInfoRequest) (ClusterInfo, error) {
+	if req.From != "" && len(r.raft.servers()) == 1 {
+		r.cfg.OnOtherCluster(req.From)
+	}
+	info := ClusterInfo{Member: r.cfg.ID, ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
 
 	rf := r.currentRaft()
 	lastIndex, err := r.stores.log.LastIndex()
@@ -163,7 +166,9 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	case noCommands && r.stores.newestSnapshotIndex() <= uint64(kernel.RestoredIndex):
 		info.Freshness = Empty
 	}
-	info.Members = r.state.view().Members
+	view := r.state.view()
+	info.Members = view.Members
+	info.Recoveries = view.Recoveries
 	return info, nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"syscall"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/node"
 	"holdfast/transport"
 
@@ -27,11 +26,14 @@ func checkStart(cmd *cli.Command, o Options) error {
 			return fmt.Errorf("agent: %w", err)
 		}
 	}
-	if !running && node.HasEtcdData(o.DataDir) {
-		if _, _, err := etcdfile.ReadRestore(o.DataDir); err != nil {
-			return fmt.Errorf("agent: data directory: %w", err)
+	var warnings []string
+	if o.Mode != node.ModeClient {
+		var err error
+		if warnings, err = node.CheckStart(memberConfig(o, nil /* log */, nil /* network */)); err != nil {
+			return fmt.Errorf("agent: %w", err)
 		}
 	}
+
 	files := &certificates{warning: o.ExpiryWarning}
 	o.AutoTLS = false // do not generate a certificate during a check
 	_, clientErr := files.clientTLS(&o, transport.TCP(), nil)
@@ -47,7 +49,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	for _, warning := range files.warnings() {
+	for _, warning := range append(warnings, files.warnings()...) {
 		cmdline.Warn(cmd, "warning: %s", warning)
 	}
 	cmdline.Of(cmd).Print(cmd.Root().Writer, hclog.Info, "the configuration is valid")
