@@ -98,7 +98,7 @@ func TestLearnerStaysLearnerUntilPromoted(t *testing.T) {
 	require.True(t, isLearner(l.s))
 
 	recovered := l.s.Copy()
-	recovered.KeepOnlyMember(Member{ID: 77, Learner: true}, Lineage{8}, l.index+1, someMicros)
+	recovered.KeepOnlyMember(Member{ID: 77, Learner: true}, 0, Lineage{8}, l.index+1, someMicros)
 	require.False(t, isLearner(recovered))
 	require.True(t, isLearner(l.s))
 

@@ -55,7 +55,8 @@ const MaxRecoveries = 64
 
 // Recovery records a call of [State.KeepOnlyMember], so that members of the old cluster can recognize its successor.
 type Recovery struct {
-	// From is the lineage that the recovery has replaced, and Survivor the ID of the member that it has kept. Neither is zero.
+	// From is the lineage that the recovery has replaced, and Survivor the ID that the remaining member had in it.
+	// Neither is zero.
 	From     Lineage
 	Survivor uint64
 }
@@ -70,8 +71,9 @@ func (s *State) Standalone() bool {
 // are rejected. Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for
 // now (Unix microseconds), and both histories are cleared.
 //
-// self must not be a removed member. The result is the start of a new log, which continues after index.
-func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
+// self must not be a removed member. formerID is its ID in the old cluster if that differs, and otherwise 0. The
+// result is the start of a new log, which continues after index.
+func (s *State) KeepOnlyMember(self Member, formerID uint64, lineage Lineage, index LogIndex, now int64) {
 	for _, m := range s.cluster.members {
 		if m.ID != self.ID {
 			s.cluster.remove(m.ID)
@@ -84,7 +86,7 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 
 	if s.lineage != (Lineage{}) {
 		excess := max(0, len(s.recoveries)+1-MaxRecoveries)
-		s.recoveries = append(slices.Clip(s.recoveries[excess:]), Recovery{From: s.lineage, Survivor: self.ID})
+		s.recoveries = append(slices.Clip(s.recoveries[excess:]), Recovery{From: s.lineage, Survivor: cmp.Or(formerID, self.ID)})
 	}
 	s.level = BuildFeatureLevel
 	s.lineage = lineage

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"math"
 	"testing"
 
@@ -46,7 +47,7 @@ func TestRecoveryKeepsOneMemberAndAllData(t *testing.T) {
 	l := settled(t)
 	nodes := l.s.Snapshot().StateHash()
 	index := l.s.Index()
-	l.s.KeepOnlyMember(Member{ID: 9}, Lineage{8}, l.index+1, someMicros)
+	l.s.KeepOnlyMember(Member{ID: 9}, 0, Lineage{8}, l.index+1, someMicros)
 	s := restored(t, snapshotBytes(t, l.s))
 	require.Equal(t, nodes, s.Snapshot().StateHash())
 	require.Equal(t, l.index+1, s.AppliedIndex())
@@ -58,6 +59,21 @@ func TestRecoveryKeepsOneMemberAndAllData(t *testing.T) {
 	require.Equal(t, uint64(9), s.Members()[0].ID)
 	require.True(t, s.MemberRemoved(2))
 	require.Equal(t, 3, s.View().Keys(), "/a, /d/e/k and the v3 key k")
+}
+
+func TestStateRecordsLatestRecoveries(t *testing.T) {
+	s := settled(t).s
+	var want []Recovery
+	for i := range MaxRecoveries + 1 {
+		formerID := uint64(i % 2)
+		want = append(want, Recovery{From: s.Lineage(), Survivor: cmp.Or(formerID, 9)})
+		s.KeepOnlyMember(Member{ID: 9}, formerID, Lineage{8, byte(i)}, s.AppliedIndex()+1, someMicros)
+	}
+	require.Equal(t, want[1:], restored(t, snapshotBytes(t, s)).View().Recoveries)
+
+	copied, err := s.Restored([]Member{{ID: 9, PeerURLs: []string{"http://a:1"}}})
+	require.NoError(t, err)
+	require.Empty(t, copied.View().Recoveries, "a restored cluster replaces no other")
 }
 
 // someMicros is a wall time in 2027, in Unix microseconds.

@@ -118,7 +118,7 @@ func TestV3RevisionNeverGoesBackward(t *testing.T) {
 	assert.Equal(t, []int64{21 + indexStep, 21 + indexStep}, []int64{to.s.Sizes().Revision, to.s.Sizes().Compacted})
 
 	recovered := to.s.Copy()
-	recovered.KeepOnlyMember(Member{ID: 1}, Lineage{1}, to.index, 0)
+	recovered.KeepOnlyMember(Member{ID: 1}, 0, Lineage{1}, to.index, 0)
 	assert.Equal(t, from.s.Snapshot().StateHash(), recovered.Snapshot().StateHash())
 	assert.Equal(t, []int64{21 + 2*indexStep, 21 + 2*indexStep}, []int64{
 		recovered.Sizes().Revision, recovered.Sizes().Compacted,

@@ -10,7 +10,7 @@ import (
 	"holdfast/transport"
 )
 
-// This file has the warnings and errors of plan.go and split.go.
+// This file contains the warnings and errors of plan.go and split.go.
 
 func (c *Config) forceIgnoredWithoutData() string {
 	return fmt.Sprintf("settings: --force-new-cluster is ignored because %s contains no member's data; remove the flag", c.DataDir)
@@ -73,10 +73,10 @@ func (c *Config) standaloneObstacle(self datadir.Identity, r reply) obstacle {
 	if c.Mode == Server {
 		flags = "--join and --retry-join"
 	}
-	return peerObstacle(r, fmt.Sprintf("it has %v, but %s holds a separate single-member cluster from an earlier start (%v); "+
+	return peerObstacle(r, fmt.Sprintf("that peer reports %v, but %s holds a separate single-member cluster from an earlier start (%v); "+
 		"to create one empty cluster, stop all members, run %s on each, and start them again; "+
 		"to keep the data of %s, stop this member, %s; "+
-		"to keep this member's data, restart it without %s, and add the others in that way",
+		"to keep this member's data, restart it without %s, and add the others with empty data directories",
 		r.cluster(), c.DataDir, clusterIdentity(self), c.moveAsideCommand(self), r.addr,
 		c.replaceAdvice(self, r.addr, c.listedID(r)), flags))
 }
@@ -134,10 +134,10 @@ func (c *Config) errSuperseded(self datadir.Identity) error {
 	other := self.SupersededBy
 	cause := fmt.Sprintf("was recovered from this member's cluster (%v), and has removed this member", clusterIdentity(self))
 	if other.ListedAs != "" {
-		cause = fmt.Sprintf("lists this member as a voter, but it has since created a new cluster in an empty directory (%v)", clusterIdentity(self))
+		cause = fmt.Sprintf("lists this member as a voter, but this member has since created a new cluster in an empty directory (%v)", clusterIdentity(self))
 	}
 	return fmt.Errorf("%s: member %016x: %w: the cluster at %s (%s) %s; no data was deleted; to keep that cluster, %s; "+
-		"to keep this member's data instead, stop all other members, run 'holdfast recover --data-dir %s', start this member, and add the others in that way; see docs/guides/troubleshooting.md",
+		"to keep this member's data instead, stop all other members, run 'holdfast recover --data-dir %s', start this member, and add the others with empty data directories; see docs/guides/troubleshooting.md",
 		c.DataDir, self.Member, ErrSuperseded, other.Addr, other.Cluster, cause, c.replaceAdvice(self, other.Addr, other.ListedAs), c.DataDir)
 }
 

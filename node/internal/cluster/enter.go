@@ -98,7 +98,7 @@ func (e *Entry) joinsExistingCluster() bool { return e.Through != "" }
 // recovery.
 func (mgr *Manager) adopt(recovery *Recovery) error {
 	err := mgr.dir.CheckNoData()
-	if err == nil && !recovery.alone {
+	if err == nil {
 		err = recovery.Run()
 	}
 	err = errors.Join(err, recovery.closeMember())

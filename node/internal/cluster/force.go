@@ -19,7 +19,7 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 	}
 	repairs := cfg.Log.Raw().StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true})
 	err := r.open(ctx, cfg.Network, repairs)
-	if err == nil && !r.alone {
+	if err == nil {
 		r.id.Forced = true
 		err = r.Run()
 	}
@@ -31,7 +31,7 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 	}
 
 	if r.alone {
-		cfg.Log.Warnf("settings: --force-new-cluster is ignored because this is already the only member; remove the flag")
+		cfg.Log.Warnf("settings: --force-new-cluster removed no members, because this is already the only member; remove the flag")
 		return nil
 	}
 	var removed []string

@@ -13,7 +13,7 @@ import (
 )
 
 // This file decides what a start does. It reads no file, network or clock: start.go collects the inputs and executes the
-// plans, and advice.go has the messages.
+// plans, and advice.go contains the messages.
 //
 // Three checks are made elsewhere, because they need more than these inputs. Package datadir rejects a damaged directory,
 // and one with another member's data in the wrong place. A member that has opened its log compares its registered
@@ -43,13 +43,16 @@ type peers struct {
 // reply is the result of querying one peer.
 type reply struct {
 	addr string
-	// err is set if the peer is silent: down, unreachable or without a cluster ID. The other fields are then zero.
+	// err is set if the peer is silent: down, unreachable for 4 s, or without a cluster. The fields below are then zero.
 	err error
 	// ClusterInfo is the response. Its Freshness is UpToDate if the peer has a leader, Behind if it has data but no leader,
 	// and Empty if it has neither.
 	replica.ClusterInfo
-	// starting is set if the peer is itself starting or waiting, and has reported no members.
+	// starting is set if the peer is itself starting or waiting, and has reported no members. It counts as Behind if it has
+	// a lineage.
 	starting bool
+	// isSelf is set if the address leads to this node.
+	isSelf bool
 	// removedSelf is set if the peer has removed the member that plan.identity describes.
 	removedSelf bool
 }
@@ -120,7 +123,7 @@ func decide(cfg *Config, d disk, p peers) (plan, error) {
 			warnings = append(warnings, cfg.forceIgnoredWithoutData())
 		case id.JustRestored(): // the flag may be left over from an attempt before the restore
 			warnings = append(warnings, cfg.forceIgnoredAfterRestore())
-		case id.Forced && !id.Recovering: // a forgotten flag must not remove the members that were added since
+		case id.Forced && !id.Recovering: // the previous start had the flag too, and members may have been added since
 			warnings = append(warnings, cfg.forceIgnoredAgain())
 		default:
 			return plan{action: actionRecover, identity: id}, nil
@@ -190,12 +193,7 @@ func decideStandalone(cfg *Config, id datadir.Identity, p peers) plan {
 	}
 
 	query := plan{action: actionQuery, identity: id, targets: others}
-	mayListSelf := len(others.joinAddrs) > 0 || len(others.addrs) == len(cfg.Initial) // under another host name
-	isOther := func(r reply) bool {
-		// Hosts that were cloned from one image have the same IDs, so the IDs alone do not identify this node.
-		isSelf := mayListSelf && r.starting && r.ClusterID == id.Cluster && r.Lineage == id.Lineage
-		return r.err == nil && !isSelf
-	}
+	isOther := func(r reply) bool { return r.err == nil && !r.isSelf }
 	if r, found := p.find(isOther, reply.hasCluster); found {
 		return query.waitFor(cfg.standaloneObstacle(id, r))
 	}
@@ -413,14 +411,17 @@ func (c *Config) isListedBy(r reply) bool {
 // timedOut reports whether the peers have had Config.BootstrapTimeout (10 s) to restart or to elect a leader.
 func (p peers) timedOut(cfg *Config) bool { return p.unblockedFor >= cfg.bootstrapTimeout() }
 
-// isEarly reports whether less than half of Config.BootstrapTimeout has passed. After that, a peer that began to start
-// at the same time has either started, or has found this node's open port.
+// isEarly reports whether less than half of Config.BootstrapTimeout has passed since this node opened its port. After
+// that, a peer that began to start at the same time has either started, or has found that port.
 func (p peers) isEarly(cfg *Config) bool { return p.elapsed < cfg.bootstrapTimeout()/2 }
 
 // mayMissCluster reports whether a peer could be about to respond for another cluster, as defined by isOther: it is
 // starting right now, or it may have blocked this start and be restarting.
 func (p peers) mayMissCluster(cfg *Config, isOther func(reply) bool) bool {
-	return p.any(isOther) && p.isEarly(cfg) || p.wasBlocked && p.any(reply.isSilent) && !p.timedOut(cfg)
+	if p.wasBlocked {
+		return (p.any(isOther) || p.any(reply.isSilent)) && !p.timedOut(cfg)
+	}
+	return p.any(isOther) && p.isEarly(cfg)
 }
 
 // mayMissDialer reports whether a cluster that lists this node could still show up. A leader connects at least twice per
@@ -450,8 +451,8 @@ func (r reply) isSilent() bool  { return r.err != nil }
 func (r reply) hasLeader() bool { return r.Freshness == replica.UpToDate }
 func (r reply) isBehind() bool  { return r.Freshness == replica.Behind }
 
-// hasCluster reports whether a peer that has responded belongs to a cluster, and does not merely plan to create one.
-func (r reply) hasCluster() bool { return !r.starting || r.isBehind() }
+// hasCluster reports whether the peer belongs to a cluster, and does not merely plan to create one.
+func (r reply) hasCluster() bool { return r.err == nil && (!r.starting || r.isBehind()) }
 
 // listing returns the condition that a reply lists a matching member.
 func listing(matches func(kernel.Member) bool) func(reply) bool {

@@ -170,6 +170,8 @@ func violatedProperties(cfg *Config, d disk, p peers, cluster uint64) (violated 
 	never("create a cluster that says this member has run", (creates || resumes && id.Restored) && p.any(inCluster, listing(hasRun)))
 	never("create a cluster while any peer says this member has run", creates && !admitted && p.any(listing(hasRun)))
 	never("create a cluster before all peers were queried", creates && !admitted && !p.complete)
+	never("create a cluster while the other one may be restarting", creates && !admitted && cfg.Mode == Static &&
+		p.wasBlocked && p.unblockedFor == 0 && p.any(func(r reply) bool { return !inCluster(r) }))
 	never("create a cluster despite the join list", creates && listBlocks)
 	never("create a cluster with the state existing", creates && cfg.Existing)
 	never("create a cluster after leaving one", creates && cfg.Mode == Server && d.Former != nil)

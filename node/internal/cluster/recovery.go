@@ -321,6 +321,11 @@ func (r *Recovery) queryServers(
 // Run creates the single-member cluster, treating all log entries as committed. If Run is interrupted, the member
 // cannot start until the recovery is repeated.
 func (r *Recovery) Run() error {
+	r.id.Standalone = false // the operator has chosen this data, so it no longer yields to another cluster
+	if r.alone {
+		return datadir.SaveIdentity(r.dir, r.id)
+	}
+
 	// Set Recovering so that the member cannot start while member/id and the log have different lineages.
 	r.id.Lineage = formation.NewLineage()
 	r.id.HadLog = nil
@@ -329,7 +334,6 @@ func (r *Recovery) Run() error {
 	r.id.Recovering = true
 	r.id.Removed = false
 	r.id.Learner = false
-	r.id.Standalone = false
 	r.id.SupersededBy = nil
 	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
@@ -355,6 +359,7 @@ func (r *Recovery) Run() error {
 
 // keepOnlySelf writes the snapshot with which the new cluster starts.
 func (r *Recovery) keepOnlySelf() error {
+	r.member.FormerID = r.former
 	if r.Damage != nil {
 		return r.Damage.member.Salvage(datadir.SalvagePath(r.dir, r.id.Salvage), r.self, r.Member, r.id.Lineage)
 	}

@@ -16,8 +16,8 @@ import (
 // keeps a member from starting: see decideStandalone. Any other pair of clusters only reject each other's connections.
 //
 // A member whose link is rejected queries that peer, and includes its own address. A standalone member, which has no
-// peers to dial, then queries that address. So only the responses to a member's own queries can stop it, and those
-// require the peers' credentials.
+// peers to dial, then queries that address. So only the responses to a member's own queries can stop it, and peer
+// authentication covers those.
 
 // noteOtherCluster schedules a query to the member of another cluster at addr. It does not block.
 func (m *Member) noteOtherCluster(addr string) {

@@ -151,6 +151,36 @@ func TestAtMostOneStandaloneMemberStartsWithSharedList(t *testing.T) {
 	}
 }
 
+func TestStandaloneServerTellsItselfFromItsClone(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		server := func(i int) Config {
+			cfg := c.aloneConfig(i)
+			cfg.Mode = Server
+			cfg.RetryJoin = []string{"all:2380"}
+			cfg.LookupHost = resolving("all", "n1", "n2")
+			return cfg
+		}
+		runOnce(t, c.aloneConfig(1))
+		runOnce(t, server(1))
+
+		require.NoError(t, os.CopyFS(c.data(2), os.DirFS(c.data(1))))
+		c.memory.SetRoundTrip(time.Millisecond)
+		first := startAsync(t, server(1))
+		second := startAsync(t, server(2))
+		time.Sleep(30 * time.Second)
+		require.LessOrEqual(t, len(first)+len(second), 1)
+	})
+}
+
+func TestForcedStandaloneMemberStartsNextToAnotherCluster(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		runOnce(t, c.aloneConfig(1))
+		start(t, c.aloneConfig(2))
+		runOnce(t, forced(c.staticConfig(1)))
+		runOnce(t, c.staticConfig(1))
+	})
+}
+
 // New members that wait for a standalone member are not a cluster, and must not keep it from restarting.
 func TestStandaloneMemberRestartsWhileNewMembersWait(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {

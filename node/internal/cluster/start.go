@@ -69,9 +69,6 @@ func (mgr *Manager) open(ctx context.Context) error {
 			return err
 		}
 		next, err := mgr.awaitPlan(ctx, &flags, d)
-		for _, warning := range next.warnings {
-			mgr.warnf("%s", warning)
-		}
 		if err != nil {
 			return err
 		}
@@ -153,9 +150,20 @@ func (mgr *Manager) startPlannedMember(next plan) (err error) {
 // needsPeers reports whether the start must query its peers and decide again.
 func (p plan) needsPeers() bool { return p.action == actionQuery || p.action == actionWait }
 
-// awaitPlan queries the peers until decide returns an error, or a plan that does not need them.
+// awaitPlan queries the peers until decide returns an error, or a plan that does not need them. It logs the warnings.
 func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, error) {
-	first, err := decide(cfg, d, peers{})
+	var logged []string
+	decideAndLog := func(p peers) (plan, error) {
+		next, err := decide(cfg, d, p)
+		for _, warning := range next.warnings {
+			if !slices.Contains(logged, warning) {
+				logged = append(logged, warning)
+				mgr.warnf("%s", warning)
+			}
+		}
+		return next, err
+	}
+	first, err := decideAndLog(peers{})
 	if err != nil || !first.needsPeers() {
 		return first, err
 	}
@@ -164,7 +172,7 @@ func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, e
 		return plan{}, err
 	}
 	var dialers addrSet
-	defer mgr.serveWhileStarting(ctx, first.targets, &dialers)()
+	defer mgr.serveWhileStarting(ctx, first, &dialers)()
 
 	began := time.Now()
 	unblocked := began
@@ -175,7 +183,7 @@ func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, e
 		}
 		p.elapsed = time.Since(began)
 		p.unblockedFor = time.Since(unblocked)
-		return decide(cfg, d, p)
+		return decideAndLog(p)
 	}
 	query := func(ctx context.Context, addr string) (reply, error) {
 		return cfg.queryAtStart(ctx, addr, first.identity), nil
@@ -209,20 +217,25 @@ func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, e
 	}
 }
 
-// serveWhileStarting serves the peer port as far as t requires, until the returned function is called. It adds the
+// serveWhileStarting serves the peer port as far as the plan requires, until the returned function is called. It adds the
 // members that connect to dialers.
-func (mgr *Manager) serveWhileStarting(ctx context.Context, t targets, dialers *addrSet) (stop func()) {
+func (mgr *Manager) serveWhileStarting(ctx context.Context, query plan, dialers *addrSet) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	if t.dialers {
+	if query.targets.dialers {
 		links := mgr.mux.Listener(transport.ProtoLink)
 		context.AfterFunc(ctx, func() { _ = links.Close() }) // never fails
 		wg.Go(func() { collectDialers(links, dialers) })
 	}
-	if t.joinListState {
+	if query.targets.joinListState || query.identity.Standalone {
 		self := status{Node: mgr.describe(), Starting: true}
 		server := peer.NewServer(nodeService, mgr.mux, latency.Extend(callTimeout, latency.Max))
-		statusMethod.Handle(server, func(context.Context, peer.Caller, struct{}) (status, error) { return self, nil })
+		statusMethod.Handle(server, func(_ context.Context, from peer.Caller, _ struct{}) (status, error) {
+			if query.identity.Standalone && from.Identity.Cluster == 0 {
+				return status{}, errStarting // this node would look idle; only leadsToSelf needs its status
+			}
+			return self, nil
+		})
 		wg.Go(func() { server.Serve(ctx) })
 	}
 	return func() {
@@ -266,7 +279,17 @@ func (c *Config) queryAtStart(ctx context.Context, addr string, self datadir.Ide
 	if r.ClusterID == self.Cluster && r.hasLeader() && !listsSelf(r) {
 		r.removedSelf = c.wasRemoved(ctx, addr, self.Member)
 	}
+	r.isSelf = self.Standalone && r.starting && c.leadsToSelf(ctx, addr, self)
 	return r
+}
+
+// leadsToSelf reports whether addr is an alias of the starting member self. Its IDs do not show that, because hosts that
+// were cloned from one image share them.
+func (c *Config) leadsToSelf(ctx context.Context, addr string, self datadir.Identity) bool {
+	ctx, cancel := latency.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	node, err := statusMethod.Call(ctx, peer.Client{Network: c.Network, Identity: clusterIdentity(self)}, addr, struct{}{})
+	return err == nil && node.PeerAddr == c.peerAddr()
 }
 
 // queryPeer queries the peer at addr about its cluster. For from, see [replica.QueryClusterInfoFrom].

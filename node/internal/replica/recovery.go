@@ -29,6 +29,8 @@ type StoppedMember struct {
 	// Servers is the latest configuration in the log, and Voters is its voting subset. Former lists the servers of
 	// earlier configurations.
 	Servers, Voters, Former []members.Peer
+	// FormerID is set by a caller that recovers this member under a new ID; see [kernel.State.KeepOnlyMember].
+	FormerID uint64
 
 	stores *stores
 	term   uint64 // the member's current term
@@ -122,7 +124,7 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 // complete. The old log is then obsolete and is removed at the next start, as after a snapshot install. KeepOnly is
 // therefore crash-safe and can be retried.
 func (m *StoppedMember) KeepOnly(self members.Peer, described kernel.Member, lineage kernel.Lineage) error {
-	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
+	m.State.KeepOnlyMember(described, m.FormerID, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	return m.saveSnapshot([]members.Peer{self})
 }
 

@@ -114,7 +114,7 @@ func describeRecovery(r *node.Recovery, dir string) []byte {
 		fmt.Fprintf(&text, "will be removed: member %s\n", describeMember(m))
 	}
 	if len(r.Others) > 0 {
-		text.WriteString("These members stop permanently when they reach this one. Until then, a majority of them would serve clients as a second cluster.\n")
+		text.WriteString("Do not restart these members with their old data: a majority of them would serve clients as a second cluster\nuntil they reach this member at its current address, and then stop permanently.\n")
 	}
 	if r.Damage == nil || len(r.Others) > 0 {
 		text.WriteString("Writes that reached only the other members will be lost.\n")
