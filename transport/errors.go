@@ -13,10 +13,10 @@ var (
 	// ErrForeign means that two members belong to different clusters.
 	ErrForeign = errors.New("the two members belong to different clusters")
 	// ErrNeedsTLS means that the peer accepts only TLS connections.
-	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
+	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it; to enable TLS one member at a time, start the peer with --peer-tls prefer")
 	// ErrWithoutTLS means that the peer accepts only plaintext connections.
 	ErrWithoutTLS = errors.New(
-		"this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/guides/tls.md")
+		"this node uses TLS, but the peer does not; enable or disable peer TLS on both, or use --peer-tls prefer until all members have TLS; see docs/guides/tls.md")
 	// ErrNeedsSecret means that the peer has a secret and this node has none. See [Secret].
 	ErrNeedsSecret = errors.New(
 		"the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")

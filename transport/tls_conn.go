@@ -17,7 +17,7 @@ import (
 
 var (
 	errPlainHTTP       = errors.New("the client sent a plain HTTP request to a TLS port")
-	errPlainMember     = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
+	errPlainMember     = errors.New("the peer does not use TLS; start it with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it; to enable TLS one member at a time, start this node with --peer-tls prefer")
 	errNoCertificate   = errors.New("no TLS certificate is configured")
 	errBeforeHandshake = errors.New("cannot write before the TLS handshake is complete")
 )
