@@ -49,7 +49,9 @@ func offlineRestoreFlags() []cli.Flag {
 			Usage:  "increase the revision by this `AMOUNT`, in addition to the increase of every restore",
 			Local:  true,
 		},
-		// Every restore compacts the history, accepts a database without a checksum, and maps no file.
+		// Every restore compacts the history, accepts a database without a checksum, maps no file, and keeps the log in
+		// the data directory.
+		&cli.StringFlag{Name: "wal-dir", Hidden: true, Local: true},
 		&cli.BoolFlag{Name: "mark-compacted", Hidden: true, Local: true},
 		&cli.BoolFlag{Name: "skip-hash-check", Hidden: true, Local: true},
 		&cmdline.NumberFlag{Name: "initial-memory-map-size", Config: cmdline.ParseNumber, Hidden: true, Local: true},

@@ -86,6 +86,7 @@ func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
 	parser := &optionParser{cmd: cmd, etcdFile: reader.etcdFile}
 	o = parser.options()
 	o.EtcdMetricsPort = reader.etcdMetricsURLs
+	o.EtcdWALDir = reader.etcdWALDir
 	o.settings = settingsOf(cmd)
 	return o, append(ignored, parser.notes...), parser.err
 }

@@ -24,9 +24,9 @@ func etcdSnapshotWriter(log *logs.Logger) func(context.Context, io.Writer, *node
 }
 
 // etcdRestoreReader returns the function that reads a data directory that etcdutl has restored.
-func etcdRestoreReader(log *logs.Logger) func(dir string) (*node.RestoredMember, error) {
+func etcdRestoreReader(walDir string, log *logs.Logger) func(dir string) (*node.RestoredMember, error) {
 	return func(dir string) (*node.RestoredMember, error) {
-		restore, warnings, err := etcdfile.ReadRestore(dir)
+		restore, warnings, err := etcdfile.ReadRestore(dir, walDir)
 		for _, warning := range warnings {
 			log.Warnf("restored snapshot: %s", warning)
 		}

@@ -58,6 +58,8 @@ const (
 type Options struct {
 	Name    string
 	DataDir string
+	// EtcdWALDir is etcd's --wal-dir. It is only read, to convert a snapshot that etcdutl has restored with that flag.
+	EtcdWALDir string
 
 	ListenClientURLs    []string
 	HTTPOnlyURLs        []string // the end of ListenClientURLs, which comes from --listen-client-http-urls

@@ -332,7 +332,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) node.C
 		RetryJoin:       o.RetryJoin,
 		JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
 		LookupHost:      net.DefaultResolver.LookupHost,
-		ReadEtcdRestore: etcdRestoreReader(log),
+		ReadEtcdRestore: etcdRestoreReader(o.EtcdWALDir, log),
 		Replica: node.ReplicaConfig{
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},

@@ -63,6 +63,7 @@ type settingsReader struct {
 	cmd                    *cli.Command
 	etcdFile               bool     // the file was specified with etcd's --config-file
 	etcdMetricsURLs        bool     // the operations port was specified with etcd's --listen-metrics-urls
+	etcdWALDir             string   // the value of etcd's --wal-dir
 	problems, notes        []string // error and warning messages
 	ignored, etcdVariables []string // names of the ignored settings and of the ETCD_* variables in use
 }
@@ -159,6 +160,9 @@ func (r *settingsReader) apply(settings []setting) {
 			r.problem("%s: %v", where, cmdline.CheckFeatureGates(s.value))
 		case cmdline.IsIgnoredEtcdFlag(s.name):
 			r.ignored = append(r.ignored, s.label())
+			if s.name == "wal-dir" && (r.etcdWALDir == "" || s.from == fromCommandLine) {
+				r.etcdWALDir = s.value
+			}
 		case s.from == fromFile && r.etcdFile: // etcd ignores unknown keys
 			r.notes = append(r.notes,
 				fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, ownFlags)))

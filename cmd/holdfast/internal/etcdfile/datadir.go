@@ -31,11 +31,13 @@ func MemberID(peerURLs []string, token string) uint64 {
 }
 
 // ReadRestore reads a data directory that "etcdutl snapshot restore" has created. The warnings are those of [Read].
+// walDir is etcd's --wal-dir, or "". It applies only if there is no member/wal, because after a restore without that flag
+// it holds the log of the previous cluster.
 //
 // It rejects a directory that etcd has served from, because the database may lack the last writes, which are only in
 // etcd's log. The error then lists the commands that migrate the data.
-func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error) {
-	path := filepath.Join(dir, "member", "snap", "db")
+func ReadRestore(dir, walDir string) (_ *node.RestoredMember, warnings []string, _ error) {
+	path := filepath.Join(node.RaftDir(dir), "snap", "db")
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w: it contains incomplete etcd data: %w; move member/ elsewhere, and restore the snapshot again",
@@ -51,9 +53,16 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 		return nil, nil, err
 	}
 
-	restore, err := readInitialLog(filepath.Join(dir, "member", "wal"))
-	if errors.Is(err, errNotRestored) {
-		err = fmt.Errorf("%w; if a restore has failed or used --wal-dir, move member/ elsewhere and restore again without that flag", err)
+	logDir := filepath.Join(node.RaftDir(dir), "wal")
+	if _, err := os.Lstat(logDir); errors.Is(err, os.ErrNotExist) {
+		logDir = cmp.Or(walDir, logDir)
+	}
+	restore, err := readInitialLog(logDir)
+	if err == nil && appliedIndex(file, info.Size()) > uint64(len(restore.Members)) {
+		err = errServed // with a log in another directory
+	}
+	if errors.Is(err, errNotRestored) || errors.Is(err, os.ErrNotExist) {
+		err = fmt.Errorf("%w; if a restore used --wal-dir, start with the same flag; if it failed, move member/ elsewhere and restore again", err)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w: it contains etcd data that may lack the last writes, because %w; %s",
@@ -66,6 +75,22 @@ func ReadRestore(dir string) (_ *node.RestoredMember, warnings []string, _ error
 	restore.State = contents.State
 	// etcdutl has verified the checksum, and removed it.
 	return restore, slices.DeleteFunc(contents.Warnings, func(w string) bool { return w == noChecksum }), nil
+}
+
+// appliedIndex returns the index of the last log entry that a database includes, or 0 if it is unreadable. A restore sets
+// it to the number of members.
+func appliedIndex(file io.ReaderAt, size int64) (index uint64) {
+	bolt, err := openBolt(file, size)
+	if err != nil {
+		return 0
+	}
+	_ = bolt.each(bucketMeta, func(key, value []byte) error { // Read reports any damage
+		if string(key) == keyIndex && len(value) == numberBytes {
+			index = binary.BigEndian.Uint64(value)
+		}
+		return nil
+	})
+	return index
 }
 
 // migrationCommands returns the steps that move the cluster with these members to Holdfast, as run on the member self.
@@ -151,7 +176,7 @@ const (
 
 var (
 	errServed      = errors.New("etcd has served from it")
-	errNotRestored = errors.New("member/wal is not the log of a complete restore")
+	errNotRestored = errors.New("its log is not that of a complete restore")
 )
 
 // readInitialLog is like [parseInitialLog] for the log in dir.

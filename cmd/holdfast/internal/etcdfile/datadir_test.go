@@ -14,6 +14,7 @@ import (
 	"holdfast/node"
 
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -65,17 +66,49 @@ func etcdDirectory(t *testing.T, logs map[string][]byte) string {
 		require.NoError(t, os.WriteFile(path, content, 0o600))
 	}
 	create(dir+"/member/snap/db", withoutChecksum(write(t, sampleState(t, 2))))
+	setAppliedIndex(t, dir, 2)
 	for name, content := range logs {
 		create(dir+"/member/wal/"+name, content)
 	}
 	return dir
 }
 
+func setAppliedIndex(t *testing.T, dir string, index uint64) {
+	db, err := bbolt.Open(dir+"/member/snap/db", 0o600, nil)
+	require.NoError(t, err)
+	require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
+		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyIndex), encodeNumber(index))
+	}))
+	require.NoError(t, db.Close())
+}
+
+func TestLogInWALDirIsRead(t *testing.T) {
+	restored := map[string][]byte{firstLogFile: restoredLog}
+	served := map[string][]byte{firstLogFile: slices.Concat(restoredLog, entryFrame(2, ""))}
+	for name, test := range map[string]struct {
+		inMember, inWALDir map[string][]byte
+		applied            uint64
+		want               error
+	}{
+		"restored with the flag":            {inWALDir: restored, applied: 2},
+		"restored without the flag":         {inMember: restored, inWALDir: served, applied: 2},
+		"etcd has run":                      {inWALDir: served, applied: 2, want: errServed},
+		"log of another restore":            {inWALDir: restored, applied: 3, want: errServed},
+		"etcd has run on a copy of the log": {inMember: restored, inWALDir: served, applied: 3, want: errServed},
+		"disk is not mounted":               {applied: 2, want: os.ErrNotExist},
+	} {
+		dir := etcdDirectory(t, test.inMember)
+		setAppliedIndex(t, dir, test.applied)
+		_, _, err := ReadRestore(dir, etcdDirectory(t, test.inWALDir)+"/member/wal")
+		require.ErrorIs(t, err, test.want, name)
+	}
+}
+
 func TestRestoredDirectoryIsRead(t *testing.T) {
 	const typeHardState = 3
 	log := slices.Concat(restoredLog, frame(typeHardState, numberField(1, 7)), preallocated) // etcd found no quorum
 	dir := etcdDirectory(t, map[string][]byte{firstLogFile: log, "0.tmp": preallocated})
-	restore, warnings, err := ReadRestore(dir)
+	restore, warnings, err := ReadRestore(dir, "")
 	require.NoError(t, err)
 	require.Empty(t, warnings)
 	require.EqualValues(t, 2, restore.Self)
@@ -89,7 +122,7 @@ func TestRestoredDirectoryIsRead(t *testing.T) {
 	require.NoError(t, err)
 	defer db.Close()
 	require.NoError(t, syscall.Flock(int(db.Fd()), syscall.LOCK_EX))
-	_, _, err = ReadRestore(dir)
+	_, _, err = ReadRestore(dir, "")
 	require.ErrorIs(t, err, node.ErrInUse)
 }
 
@@ -113,7 +146,7 @@ func TestOtherDirectoriesAreRejected(t *testing.T) {
 		"forced new cluster":   {logs: only(restoredLog, entryFrame(1, "")), want: errNotRestored},
 		"log in --wal-dir":     {want: os.ErrNotExist},
 	} {
-		_, _, err := ReadRestore(etcdDirectory(t, test.logs))
+		_, _, err := ReadRestore(etcdDirectory(t, test.logs), "")
 		require.ErrorIs(t, err, node.ErrNotDataDirectory, name)
 		require.ErrorIs(t, err, test.want, name)
 		require.ErrorContains(t, err, "holdfast snapshot restore backup.db", name)
