@@ -415,7 +415,7 @@ func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 				conn := f.dial()
 				conn.send(upload[:len(upload)-1])
 				f.eventually("the upload has begun", func() bool {
-					_, err := os.Stat(filepath.Join(f.dir, "tmp", "restore"))
+					_, err := os.Stat(filepath.Join(f.dir, "holdfast-tmp", "restore"))
 					return err == nil
 				})
 				interrupt()

@@ -13,7 +13,7 @@ import (
 
 // Errors about a data directory, which are returned wrapped with advice for the operator.
 var (
-	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
+	// ErrNotDataDirectory means that the data directory contains the data of another member or program.
 	ErrNotDataDirectory = datadir.ErrNotDataDirectory
 	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = datadir.ErrInUse
@@ -50,7 +50,7 @@ func HasMember(dir string) bool { return datadir.HasMember(dir) }
 // OwnerFile returns the path of the file in dir with which an operator proves access to it. See package node/auth.
 func OwnerFile(dir string) string { return datadir.OwnerFile(dir) }
 
-// RaftDir returns the path in dir that holds the log and the snapshots. It may be a link to another file system.
+// RaftDir returns the directory that holds the log and the snapshots of the member in dir. It may be outside dir.
 func RaftDir(dir string) string { return datadir.RaftPath(dir) }
 
 // ReadDataDir returns the state that is stored in the data directory of a stopped member. Like a start of the member,

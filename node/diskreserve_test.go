@@ -69,7 +69,7 @@ func TestOptionalFilesLeaveDiskReserve(t *testing.T) {
 		require.NoError(t, err)
 		defer restore.Close()
 		assert.ErrorIs(t, restore.Run(t.Context(), &archive), node.ErrNoSpace)
-		assert.Empty(t, fileNames(t, filepath.Join(n.Config.DataDir, "tmp")))
+		assert.Empty(t, fileNames(t, filepath.Join(n.Config.DataDir, "holdfast-tmp")))
 
 		time.Sleep(2 * time.Minute)
 		assert.Len(t, n.Warnings(), 1, "the warning about a rejected file expires")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -148,7 +147,7 @@ func (n *Node) supervise() {
 
 // setMember publishes the member and starts its background workers.
 func (n *Node) setMember(joined *cluster.Member) {
-	m := newMember(n, joined, filepath.Join(n.cfg.DataDir, "tmp"))
+	m := newMember(n, joined, n.manager.DataDir().TempPath())
 	n.cfg.Secrets.SetReplica(m.replica)
 	n.member.Store(m)
 	close(n.joined)

@@ -102,10 +102,10 @@ func wipe(n *nemesis, f *injection) string {
 	effect := "with an empty disk"
 	switch f.Variant {
 	case fault.WipeLog:
-		lost += "/member/log"
+		lost = m.memberDir() + "/log"
 		effect = "without its log"
 	case fault.WipeID:
-		lost += "/member/id"
+		lost = m.memberDir() + "/id"
 		effect = "without its ID file"
 	case fault.WipeAndJoin:
 		m.Args = n.s.joinArgs(m)
@@ -140,7 +140,7 @@ func (m *machine) rot(chance disk.Chance) bool {
 	for i := range 1 + chance(0)%3 {
 		first := (i + 1) << 16 // base counter for this location's random numbers
 		under := []string{"log", "log", "log", "log", "snapshots", "stable"}[chance(first)%6]
-		r, ok := m.Disk.Rot(func(n uint64) uint64 { return chance(first + 1 + n) }, m.Name+".data/member/"+under)
+		r, ok := m.Disk.Rot(func(n uint64) uint64 { return chance(first + 1 + n) }, m.memberDir()+"/"+under)
 		if ok {
 			flipped = true
 			m.w.log(m.Name, "rot", r.String())
@@ -152,7 +152,7 @@ func (m *machine) rot(chance disk.Chance) bool {
 // rotTail flips bits at one location in the newest log segment. It reports whether it corrupted anything.
 func (m *machine) rotTail(chance disk.Chance) bool {
 	last := ""
-	for _, path := range m.Disk.Files(m.Name + ".data/member/log") { // sorted by name
+	for _, path := range m.Disk.Files(m.memberDir() + "/log") { // sorted by name
 		if isSegment(path) {
 			last = path
 		}

@@ -131,7 +131,7 @@ func (f *formation) rememberData(m *machine) {
 	n := m.node
 	n.old = nil
 	n.applied = f.w.lastApplied(m)
-	for _, path := range m.Disk.Files(m.Name + ".data/member") {
+	for _, path := range m.Disk.Files(m.memberDir()) {
 		if content, _ := m.Disk.ReadFile(path); len(content) > len(n.old) {
 			n.old = bytes.Clone(content)
 		}

@@ -118,10 +118,21 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 // there, because wazero would panic before the process saw them.
 const rootPath = "."
 
+// memberDir returns the directory on m's disk that holds its identity, log and snapshots. With a persistent_path, member/
+// in the data directory is a file that ends with the absolute path of that directory.
+func (m *machine) memberDir() string {
+	dir := m.Name + ".data/member"
+	link, _ := m.Disk.ReadFile(dir)
+	if _, target, isLink := strings.Cut(string(link), "/"); isLink {
+		return strings.TrimSpace(target)
+	}
+	return dir
+}
+
 // isSegment reports whether file is a log segment. Segments are named after their first index, padded to 20 digits.
 func isSegment(file string) bool {
 	dir, name := path.Split(file)
-	return strings.HasSuffix(dir, "/member/log/") && strings.Trim(name, "0123456789") == ""
+	return strings.HasSuffix("/"+dir, "/member/log/") && strings.Trim(name, "0123456789") == ""
 }
 
 // checkLogFailure checks that a member stops using its log after a failed write or sync. The history checkers would

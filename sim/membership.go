@@ -174,7 +174,7 @@ func (s *scenario) added(m *machine, id string) {
 // hasNoIdentity reports whether the machine has no member identity yet. A process killed during startup may already
 // have stored its ID.
 func (m *machine) hasNoIdentity() bool {
-	return !m.membership.ran && len(m.Disk.Files(m.Name+".data/member/id")) == 0
+	return !m.membership.ran && len(m.Disk.Files(m.memberDir()+"/id")) == 0
 }
 
 // join starts the process of a new member of the running cluster with an empty disk.

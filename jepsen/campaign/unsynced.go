@@ -127,9 +127,7 @@ func entriesOf(dir string) (map[string]uint64, error) {
 		if err != nil {
 			return nil, err
 		}
-		if e.Type() != fs.ModeSymlink { // a node re-creates its link to member/ in a copy of the data directory
-			entries[e.Name()] = faults.Inode(info)
-		}
+		entries[e.Name()] = faults.Inode(info)
 	}
 	return entries, nil
 }

@@ -41,7 +41,7 @@ func (d *drill) injectOperatorErrors(name string) {
 	rejected("long name", func(cfg *node.Config) { cfg.Name = strings.Repeat("n", kernel.MaxNameBytes+1) })
 	rejected("peer port in use", func(cfg *node.Config) { cfg.ListenPeer = append(cfg.ListenPeer, cfg.ListenPeer...) })
 
-	must("create etcd's directories", os.MkdirAll("/etcd/member/snap", 0o700))
+	must("create etcd's directories", errors.Join(os.MkdirAll("/etcd/member/snap", 0o700), os.Mkdir("/etcd/member/wal", 0o700)))
 	for _, wrong := range []string{"/etcd/member", "/etcd", node.RaftDir(dir), filepath.Join(dir, "raft")} {
 		if _, err := node.CheckDataDir(wrong); !node.HasEtcdData(wrong) { // only a start examines etcd's files
 			mustFail("check "+wrong, err, node.ErrNotDataDirectory)

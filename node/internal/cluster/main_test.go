@@ -243,7 +243,7 @@ const (
 	memberDir   = "member"
 	logDir      = "log"
 	idFile      = "id"
-	tmpDir      = "tmp"
+	tmpDir      = "holdfast-tmp"
 	lockFile    = "LOCK"
 	keystoreDir = "keystore"
 	leftPrefix  = "left-"

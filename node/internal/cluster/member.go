@@ -124,7 +124,7 @@ func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
 		return withDiskAdvice(err)
 	}
-	return m.dir.LinkMember()
+	return m.dir.RecordMember()
 }
 
 // replicaConfig returns the configuration of the replica with the given identity.

@@ -354,7 +354,7 @@ func (r *Recovery) Run() error {
 			return err
 		}
 	}
-	return r.target.LinkMember() // the next start would otherwise discard the member if raft/ was removed
+	return r.target.RecordMember() // the next start would otherwise discard the member if raft/ was removed
 }
 
 // keepOnlySelf writes the snapshot with which the new cluster starts.

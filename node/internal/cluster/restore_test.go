@@ -423,9 +423,8 @@ func TestMovingAndRemovingDirectories(t *testing.T) {
 			require.NoError(t, os.Mkdir(dir, 0o700))
 			require.NoError(t, os.Rename(dir+".old/member", dir+"/member"))
 		}},
-		"the directory is copied without links": {keeps: true, change: func(t *testing.T, dir string, _ func()) {
+		"the directory is copied": {keeps: true, change: func(t *testing.T, dir string, _ func()) {
 			require.NoError(t, os.Rename(dir, dir+".old"))
-			remove(t, dir+".old", "raft")
 			require.NoError(t, os.CopyFS(dir, os.DirFS(dir+".old")))
 		}},
 		"member is moved away and back": {keeps: true, change: func(t *testing.T, dir string, restart func()) {

@@ -36,16 +36,15 @@ func startError(t *testing.T, cfg Config) error {
 	return err
 }
 
-// A directory with other files is not changed.
-func TestStartRejectsUnrelatedDirectory(t *testing.T) {
+// A directory with Consul's data is not changed.
+func TestStartRejectsDataOfOtherProgram(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		dir := t.TempDir()
-		require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "raft.db"), nil, 0o600))
 		err := startError(t, c.singleConfig("n1", dir))
 		require.ErrorIs(t, err, datadir.ErrNotDataDirectory)
 		require.ErrorContains(t, err, dir)
-		require.ErrorContains(t, err, `"letters.txt"`)
-		require.Equal(t, []string{"letters.txt"}, files(t, dir))
+		require.Equal(t, []string{"raft.db"}, files(t, dir))
 	})
 }
 
@@ -54,7 +53,7 @@ func TestStartIgnoresIncidentalFiles(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		dir := t.TempDir()
 		for _, strays := range [][]string{
-			{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
+			{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "extra.args", "default.etcd/"},
 			{
 				"letters.txt", "saved/", "member.bak/", "member/notes", "member/log/notes",
 				"member/log/00000000000000000001.bak", "member/snapshots/notes",

@@ -7,31 +7,31 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"holdfast/internal/logs"
 	"holdfast/wal/durable"
 )
 
 // Entries of the data directory. member/ holds the member's identity, log and snapshots, and is empty on a new member.
-// tmp/ may be deleted. LOCK contains the PID of the owning process. left-*/ hold data from former clusters. keystore/
-// holds the key for stored secrets; see package keystore.
+// LOCK contains the PID of the owning process. left-*/ hold data from former clusters. keystore/ holds the key for stored
+// secrets; see package keystore. Other programs may keep files in the directory too.
 const (
 	memberDir = "member"
 	// markerFile is in member/. etcd needs a directory with this name, so it does not start.
 	markerFile = "snap"
-	// raftLink, lastMarkerFile and removedDir let an operator discard the member by removing raft/; see raftlink.go.
-	raftLink       = "raft"
-	lastMarkerFile = "last-member"
+	// These let an operator discard the member by removing raft/; see markers.go.
+	raftDir        = "raft"
+	raftMarkerFile = "holdfast-member" // in raft/
+	lastMemberFile = "last-member"
 	removedDir     = memberDir + ".removed"
 	// stagingSuffix follows the name of member/ in the name of the temporary directory of [Dir.Install].
 	stagingSuffix = ".restoring"
 
-	tmpDir      = "tmp"
-	keystoreDir = "keystore"
+	keyFile = "keystore/key"
+	// The contents of tmpDir and TLSDir get deleted, so their names must not be those of another program's directories.
+	tmpDir = "holdfast-tmp"
 	// TLSDir holds the certificate that a node has generated for itself.
-	TLSDir = "tls"
+	TLSDir = "holdfast-tls"
 	logDir = "log" // in member/, used by the replica
 	idFile = "id"  // in member/
 	// bootstrapFile exists in member/ while a server with --bootstrap-expect has no log.
@@ -47,7 +47,7 @@ const (
 
 // Errors about a data directory, which are returned wrapped with advice for the operator.
 var (
-	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
+	// ErrNotDataDirectory means that the data directory contains the data of another member or program.
 	ErrNotDataDirectory = errors.New("not a holdfast data directory")
 	// ErrInUse means that another process has locked the data directory.
 	ErrInUse = errors.New("in use")
@@ -55,11 +55,14 @@ var (
 	ErrDamaged = errors.New("damaged")
 	// ErrHasData is returned by [Dir.CheckUnused] for a data directory that a node has already used.
 	ErrHasData = errors.New("the directory already contains data")
+
+	errAmbiguous = errors.New("cannot determine which data to use")
 )
 
 // Dir is a data directory and the locks on it. Methods that acquire or release a lock must not be called concurrently.
 type Dir struct {
 	path string
+	temp string    // the result of TempPath, once that directory has been created
 	lock io.Closer // on the directory itself; nil if it is not locked
 	disk io.Closer // on the parent of the target of member/; nil unless member/ is a link
 }
@@ -70,10 +73,18 @@ func New(path string) *Dir { return &Dir{path: path} }
 // Path returns the path that was passed to [New].
 func (d *Dir) Path() string { return d.path }
 
+// TempPath returns the directory for temporary files.
+func (d *Dir) TempPath() string {
+	if d.temp != "" {
+		return d.temp
+	}
+	return linkTarget(filepath.Join(d.path, tmpDir))
+}
+
 // Open creates the directory or validates an existing directory, and locks it. It completes an interrupted
 // [Dir.Install], and discards the member if raft/ was removed, which it reports to log.
 func (d *Dir) Open(log *logs.Logger) error {
-	if err := checkEntries(d.path); err != nil {
+	if _, err := planOpen(d.path); err != nil { // before the lock adds a file to a rejected directory
 		return err
 	}
 	if err := durable.MkdirAll(d.path); err != nil {
@@ -91,17 +102,21 @@ func (d *Dir) Open(log *logs.Logger) error {
 
 // prepare brings a locked directory into the state that a member expects.
 func (d *Dir) prepare(log *logs.Logger) error {
-	err := d.finishInstall()
-	if err == nil {
-		err = d.discardUnlinked(log)
+	plan, err := planOpen(d.path)
+	if err != nil {
+		return err
+	}
+	err = d.finishInstall()
+	if err == nil && plan.discard {
+		err = d.discardMember(log)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
-	if err := checkLinks(d.path); err != nil {
+	if err := d.createSubdirs(); err != nil {
 		return err
 	}
-	return d.LinkMember()
+	return d.RecordMember()
 }
 
 // Lock locks an existing directory. If member/ is a link, it also locks the parent of its target, so that two processes
@@ -116,13 +131,12 @@ func (d *Dir) Lock() error {
 
 // lockDisk locks the parent of the target of member/, if that is a link. On failure, it releases all locks.
 func (d *Dir) lockDisk() error {
-	link := RaftPath(d.path)
-	target := linkTarget(link)
-	if target == link {
-		return nil // member/ is not a link
+	parent := filepath.Dir(RaftPath(d.path))
+	if isSameDir(parent, d.path) {
+		return nil
 	}
 	var err error
-	if d.disk, err = lock(filepath.Dir(target)); err != nil {
+	if d.disk, err = lock(parent); err != nil {
 		return errors.Join(err, d.Close())
 	}
 	return nil
@@ -141,11 +155,14 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// RaftPath returns the subdirectory of dir that holds the member's identity, log and snapshots.
-func RaftPath(dir string) string { return filepath.Join(dir, memberDir) }
+// memberEntry returns the path of member/ in dir, which may be a link.
+func memberEntry(dir string) string { return filepath.Join(dir, memberDir) }
+
+// RaftPath returns the directory that holds the identity, log and snapshots of the member in dir.
+func RaftPath(dir string) string { return linkTarget(memberEntry(dir)) }
 
 // BootstrapPath returns the file in which a server with --bootstrap-expect stores its state until it has a log.
-func BootstrapPath(dir string) string { return filepath.Join(dir, memberDir, bootstrapFile) }
+func BootstrapPath(dir string) string { return filepath.Join(RaftPath(dir), bootstrapFile) }
 
 // AddressesPath returns the file in which a member stores the IP addresses of its peers' host names.
 func AddressesPath(dir string) string { return filepath.Join(dir, addressesFile) }
@@ -155,74 +172,12 @@ func RemoveBootstrapFile(dir string) error { return removeAll(BootstrapPath(dir)
 
 // OwnerFile returns the path of the owner file in dir. An operator who has lost the root password writes this file to
 // prove access to the data directory. See package node/auth.
-func OwnerFile(dir string) string { return filepath.Join(dir, memberDir, ownerFile) }
-
-// checkEntries returns an error if dir is unreadable, or if it contains unrelated files and no node has used it, which
-// suggests a wrong --data-dir.
-func checkEntries(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf(
-			"data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user",
-			dir, err)
-	}
-
-	hasEntry := func(name string) bool {
-		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
-	}
-	if err := checkRaftLink(dir); err != nil {
-		return err
-	}
-	hasIdentity := exists(filepath.Join(dir, memberDir, idFile))
-	if hasIdentity && HasEtcdData(dir) {
-		return fmt.Errorf("data directory: %s: %w: it contains files of both holdfast and etcd; replace the whole directory instead of copying a restored directory into it",
-			RaftPath(dir), ErrDamaged)
-	}
-	openedBefore := hasEntry(lockFile) && (hasEntry(memberDir) || hasEntry(tmpDir))
-	if hasIdentity || openedBefore || HasEtcdData(dir) {
-		return nil
-	}
-
-	known := []string{raftLink, lastMarkerFile, unfinishedFile, addressesFile, tmpDir, lockFile, keystoreDir, TLSDir}
-	for _, e := range entries {
-		// Operators move member/ aside under names such as member.bak.
-		holdsMember := strings.HasPrefix(e.Name(), memberDir) || strings.HasPrefix(e.Name(), leftPrefix)
-		isKnown := slices.Contains(known, strings.TrimSuffix(e.Name(), durable.TempSuffix)) // a crash can leave a temporary file
-		if !isKnown && !holdsMember && !isIncidental(e) {
-			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
-				dir, ErrNotDataDirectory, e.Name())
-		}
-	}
-	return nil
-}
-
-// The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed
-// names before the first start.
-var (
-	incidentalNames      = strings.Fields("config name tombstone new_member_envs")
-	incidentalExtensions = strings.Fields(".out .log .pid .yaml .yml .conf .env .snap .db .pem .crt .key")
-)
-
-// isIncidental reports whether e is a file that file systems or startup scripts commonly create in an otherwise empty
-// directory.
-func isIncidental(e fs.DirEntry) bool {
-	name := e.Name()
-	if strings.HasPrefix(name, ".") {
-		return true
-	}
-	if e.IsDir() { // wal is the usual value of etcd's --wal-dir
-		return slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir", "wal"}, name)
-	}
-	return slices.Contains(incidentalNames, name) || slices.Contains(incidentalExtensions, filepath.Ext(name))
-}
+func OwnerFile(dir string) string { return filepath.Join(RaftPath(dir), ownerFile) }
 
 // Check runs the startup checks on a data directory without modifying it. inUse reports whether a running node
 // has locked the directory, which is not an error.
 func Check(dir string) (inUse bool, err error) {
-	if err := checkEntries(dir); err != nil {
-		return false, err
-	}
-	if _, _, err := LoadIdentity(dir); err != nil {
+	if _, err := Inspect(dir); err != nil {
 		return false, err
 	}
 	existing := nearestExistingDir(dir) // startup creates the missing directories in it
@@ -292,19 +247,25 @@ func isEmpty(dir string) bool {
 	return len(entries) == 0
 }
 
-// isUnused is like isEmpty, but ignores entries such as lost+found.
-func isUnused(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+// isMissing reports whether path is known not to exist. A dangling link is not missing.
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// isSameDir reports whether two paths lead to the same existing directory.
+func isSameDir(a, b string) bool {
+	first, err := os.Stat(a)
+	if err != nil {
 		return false
 	}
-	entries = slices.DeleteFunc(entries, isIncidental)
-	return len(entries) == 0
+	second, err := os.Stat(b)
+	return err == nil && os.SameFile(first, second)
 }
 
 // removeAll durably removes a file or directory, if it exists.
 func removeAll(path string) error {
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+	if isMissing(path) {
 		return nil
 	}
 	if err := durable.RemoveAll(path); err != nil {

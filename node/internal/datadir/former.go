@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +20,9 @@ import (
 
 // leftPrefix is the name prefix of the subdirectories that hold a former member's data.
 const leftPrefix = "left-"
+
+// formerPattern matches the names of these subdirectories.
+var formerPattern = regexp.MustCompile("^" + leftPrefix + `[0-9a-f]{8}(-\d+)?$`)
 
 func formerName(l kernel.Lineage) string { return leftPrefix + l.String()[:8] }
 
@@ -40,7 +44,7 @@ func RemoveFormerDirs(dir string, lineage kernel.Lineage) error {
 		if readErr != nil && !partlyDeleted {
 			err = errors.Join(err, readErr)
 		} else if partlyDeleted || old.Lineage == lineage {
-			data := linkTarget(RaftPath(path)) // may be on another disk
+			data := RaftPath(path) // may be on another disk
 			err = errors.Join(err, removeAll(data))
 			err = errors.Join(err, removeAll(path))
 		}
@@ -52,28 +56,26 @@ func RemoveFormerDirs(dir string, lineage kernel.Lineage) error {
 func formerDirs(dir, prefix string) (former []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), prefix) && !e.Type().IsRegular() {
+		if strings.HasPrefix(e.Name(), prefix) && formerPattern.MatchString(e.Name()) && !e.Type().IsRegular() {
 			former = append(former, filepath.Join(dir, e.Name()))
 		}
 	}
 	return former, err
 }
 
-// SetAside empties member/ for a new member, keeping only the --bootstrap-expect state. It returns the subdirectory to
+// SetAside prepares member/ for a new member, keeping the --bootstrap-expect state. It returns the subdirectory to
 // which a former member's data was moved, or "" if there was none.
 func SetAside(dir string) (former string, err error) {
-	link := filepath.Join(dir, memberDir)
+	link := memberEntry(dir)
 	current := linkTarget(link)
 	old, hasLog, err := LoadIdentity(dir)
 	if err != nil {
 		return "", err
 	}
 	if !hasLog {
-		entries, _ := os.ReadDir(current) // durable.MkdirAll below reports any error
-		for _, e := range entries {
-			if e.Name() != bootstrapFile {
-				err = errors.Join(err, removeAll(filepath.Join(current, e.Name())))
-			}
+		// Remove what an interrupted first start has left, but not the files of other programs.
+		for _, name := range []string{idFile, markerFile, ownerFile, "snapshots", "stable"} {
+			err = errors.Join(err, removeAll(filepath.Join(current, name)))
 		}
 		return "", errors.Join(err, durable.MkdirAll(current))
 	}
@@ -81,15 +83,12 @@ func SetAside(dir string) (former string, err error) {
 	if err := durable.MkdirAll(former); err != nil {
 		return "", err
 	}
-	destination := filepath.Join(former, memberDir)
+	destination := memberEntry(former)
 	if current != link {
 		// member/ links to another file system, so the data is renamed there. Link to its new name first, so that a crash
 		// cannot leave it unreferenced.
 		sibling := current + strings.TrimPrefix(filepath.Base(former), "left")
-		if err := os.Symlink(sibling, destination); err != nil && linkTarget(destination) != sibling {
-			return "", err
-		}
-		if err := durable.SyncDir(former); err != nil {
+		if err := writeLink(destination, sibling); err != nil {
 			return "", err
 		}
 		destination = sibling
@@ -148,7 +147,7 @@ func MoveBack(former, dir string) error {
 
 // moveBack implements [MoveBack], without adding advice to errors.
 func moveBack(former, dir string) error {
-	current := linkTarget(RaftPath(dir))
+	current := RaftPath(dir)
 	if _, err := SetAside(dir); err != nil {
 		return err
 	}
@@ -156,7 +155,7 @@ func moveBack(former, dir string) error {
 		return err
 	}
 
-	recovered := linkTarget(RaftPath(former))
+	recovered := RaftPath(former)
 	if err := durable.Rename(recovered, current); err != nil {
 		return err
 	}

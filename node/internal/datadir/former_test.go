@@ -59,7 +59,7 @@ func TestInterruptedSetAsideOfLinkedDataCanBeRepeated(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		dir, disk := t.TempDir(), t.TempDir()
 		want := createMember(t, disk, Identity{Lineage: kernel.Lineage{1}})
-		require.NoError(t, os.Symlink(RaftPath(disk), RaftPath(dir)))
+		require.NoError(t, writeLink(memberEntry(dir), RaftPath(disk)))
 		count := 0
 		durable.Do = func(op, path string, f func() error) error {
 			count++
@@ -71,7 +71,7 @@ func TestInterruptedSetAsideOfLinkedDataCanBeRepeated(t *testing.T) {
 		_, err := SetAside(dir)
 		done = err == nil
 		durable.Do = do
-		require.NoError(t, checkLinks(dir), "step %d", step)
+		require.NoError(t, openAndClose(dir), "step %d", step)
 		_, err = SetAside(dir)
 		require.NoError(t, err, "step %d", step)
 		got, _, err := LoadIdentity(CompleteCopy(dir))
@@ -85,7 +85,7 @@ func TestDataMovedByOperatorIsNotTakenForSetAside(t *testing.T) {
 	createMember(t, disk, Identity{Lineage: kernel.Lineage{1}})
 	require.NoError(t, os.Symlink(RaftPath(disk), RaftPath(dir)))
 	require.NoError(t, os.Rename(RaftPath(disk), RaftPath(disk)+"-backup"))
-	require.ErrorContains(t, checkLinks(dir), "restore the directory")
+	require.ErrorContains(t, openAndClose(dir), "restore the directory")
 }
 
 func TestSetAsideKeepsPaxosState(t *testing.T) {

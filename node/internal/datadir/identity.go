@@ -125,20 +125,21 @@ const (
 
 // HasMember reports whether dir contains the data of a member that has run before or was restored.
 func HasMember(dir string) bool {
-	return exists(filepath.Join(dir, memberDir, idFile)) && !raftLinkRemoved(dir)
+	removed, _ := raftRemoved(dir) // Open reports the error
+	return !removed && exists(filepath.Join(RaftPath(dir), idFile))
 }
 
 // LoadIdentity reads member/id and checks that it is consistent with the presence of the log. hasLog is false if no log
 // was ever created.
 func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
-	path := filepath.Join(dir, memberDir, idFile)
+	path := filepath.Join(RaftPath(dir), idFile)
 	id, err = readIdentity(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, err
 	}
 	hasFile := err == nil
 
-	_, err = os.Stat(filepath.Join(dir, memberDir, logDir))
+	_, err = os.Stat(filepath.Join(RaftPath(dir), logDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return id, false, fmt.Errorf("identity: %w", err)
 	}
@@ -294,7 +295,7 @@ func SaveIdentity(dir string, id Identity) error {
 		return fmt.Errorf("identity: %w", err)
 	}
 	if err = writeMarker(dir); err == nil {
-		err = durable.ReplaceFile(filepath.Join(dir, memberDir, idFile), append(data, '\n'))
+		err = durable.ReplaceFile(filepath.Join(RaftPath(dir), idFile), append(data, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("identity: %w; check that the disk is writable and has free space", err)

@@ -2,7 +2,10 @@ package datadir
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 )
 
 // Contents describes what a start finds in a data directory.
@@ -16,20 +19,98 @@ type Contents struct {
 	Former []string
 }
 
-// Inspect returns the contents that dir has after [Dir.Open]. It writes nothing, and dir need not exist.
+// Inspect returns the contents that dir has after [Dir.Open], or the error with which Open or [LoadIdentity] rejects
+// them. It writes nothing, and dir need not exist.
 func Inspect(dir string) (Contents, error) {
-	former, err := FormerDirs(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	plan, err := planOpen(dir)
+	if err != nil {
 		return Contents{}, err
 	}
-	contents := Contents{HadMember: HadMember(dir), Former: former}
-	if raftLinkRemoved(dir) {
+	former, err := FormerDirs(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return Contents{}, errUnreadable(dir, err)
+	}
+	hasToken := exists(markerPath(plan.source)) && !HasEtcdData(plan.source)
+	contents := Contents{HadMember: HadMember(dir) || hasToken, Former: former}
+	if plan.discard {
 		return contents, nil
 	}
-	id, hasLog, err := LoadIdentity(dir)
+	id, hasLog, err := LoadIdentity(plan.source)
 	if hasLog {
 		contents.HasLog = true
 		contents.Identity = id
 	}
 	return contents, err
+}
+
+// openPlan describes what [Dir.Open] does with member/.
+type openPlan struct {
+	source  string // the data directory, or the temporary directory from which an interrupted Install is completed
+	discard bool   // raft/ was removed
+}
+
+// planOpen decides whether and how dir can be opened. It writes nothing.
+func planOpen(dir string) (openPlan, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return openPlan{}, errUnreadable(dir, err)
+	}
+	staged, err := stagedMember(dir)
+	if err != nil {
+		return openPlan{}, errUnreadable(dir, err)
+	}
+	if staged != "" {
+		return openPlan{source: staged}, nil
+	}
+
+	switch {
+	case isMissing(memberEntry(dir)) && !HadMember(dir):
+		err = checkNoOtherMember(dir, entries)
+	case HasEtcdData(dir) && exists(filepath.Join(RaftPath(dir), idFile)):
+		err = fmt.Errorf("data directory: %s: %w: it contains files of both holdfast and etcd; replace the whole directory instead of copying a restored directory into it",
+			RaftPath(dir), ErrDamaged)
+	default:
+		err = checkMemberLink(dir)
+	}
+	if err != nil {
+		return openPlan{}, err
+	}
+	discard, err := raftRemoved(dir)
+	return openPlan{source: dir, discard: discard}, err
+}
+
+// checkNoOtherMember returns an error if a directory that has never had a member contains data that suggests a wrong
+// --data-dir. Other files are ignored.
+func checkNoOtherMember(dir string, entries []fs.DirEntry) error {
+	reject := func(reason string) error {
+		return fmt.Errorf("data directory: %s: %w: %s; to start without that data, set --data-dir to a new directory, or run 'mkdir %s'",
+			dir, ErrNotDataDirectory, reason, memberEntry(dir))
+	}
+	if holdsRaftData(dir) || exists(filepath.Join(dir, raftMarkerFile)) {
+		return reject("it is a part of a data directory; to use its data, set --data-dir to the directory that contains member/")
+	}
+	if holdsRaftData(filepath.Join(dir, raftDir)) {
+		return reject("raft/ contains the data of another program, such as Consul")
+	}
+	for _, e := range entries {
+		child := filepath.Join(dir, e.Name())
+		isOwn := formerPattern.MatchString(e.Name()) || e.Name() == memberDir+stagingSuffix
+		if !isOwn && holdsRaftData(RaftPath(child)) {
+			return reject("a subdirectory contains a member's data; to use it, set --data-dir " + child)
+		}
+	}
+	return nil
+}
+
+// holdsRaftData reports whether dir looks like member/ of Holdfast or etcd, or like raft/ of Consul.
+func holdsRaftData(dir string) bool {
+	has := func(name string) bool { return exists(filepath.Join(dir, name)) }
+	holdfast := has(logDir) && has(idFile) && has(markerFile)
+	etcd := has("snap/db") || has("snap") && has("wal")
+	consul := has("raft.db") || has("wal/wal-meta.db")
+	return holdfast || etcd || consul
+}
+
+func errUnreadable(dir string, err error) error {
+	return fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user", dir, err)
 }

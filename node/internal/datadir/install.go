@@ -13,7 +13,7 @@ import (
 // HasEtcdData reports whether member/ in dir was written by etcd or etcdutl.
 func HasEtcdData(dir string) bool {
 	for _, name := range []string{"snap", "wal"} {
-		if info, err := os.Stat(filepath.Join(dir, memberDir, name)); err == nil && info.IsDir() {
+		if info, err := os.Stat(filepath.Join(RaftPath(dir), name)); err == nil && info.IsDir() {
 			return true
 		}
 	}
@@ -26,7 +26,7 @@ func (d *Dir) CheckUnused() error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w; nothing was changed; move %s elsewhere, or specify a new directory with --data-dir",
-		d.path, ErrHasData, RaftPath(d.path))
+		d.path, ErrHasData, memberEntry(d.path))
 }
 
 // Install replaces member/, and deletes its previous contents. write must create the new member in the temporary data
@@ -38,23 +38,20 @@ func (d *Dir) Install(write func(dir string) error) error {
 		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again",
 			d.path, errors.Join(err, finishErr))
 	}
-	return d.LinkMember()
+	return d.RecordMember()
 }
 
 // installPaths returns the actual location of member/, the temporary data directory next to it, and the path in that
 // directory to which Install moves the previous contents.
-func (d *Dir) installPaths() (target, staging, replaced string) {
-	target = linkTarget(RaftPath(d.path))
-	if target != RaftPath(d.path) && !filepath.IsAbs(target) {
-		target = filepath.Join(d.path, target)
-	}
+func installPaths(dir string) (target, staging, replaced string) {
+	target = RaftPath(dir)
 	staging = filepath.Clean(target) + stagingSuffix
 	return target, staging, filepath.Join(staging, "replaced")
 }
 
 // stage creates the new member, and then moves the previous contents away. That move commits the installation.
 func (d *Dir) stage(write func(dir string) error) error {
-	target, staging, replaced := d.installPaths()
+	target, staging, replaced := installPaths(d.path)
 	if err := write(staging); err != nil {
 		return err
 	}
@@ -64,26 +61,38 @@ func (d *Dir) stage(write func(dir string) error) error {
 	return errors.Join(durable.SyncDir(staging), durable.SyncDir(filepath.Dir(target)))
 }
 
+// stagedMember returns the temporary data directory of an installation that was committed, if its member has yet to be
+// moved into place. Otherwise it returns "".
+func stagedMember(dir string) (string, error) {
+	target, staging, replaced := installPaths(dir)
+	if _, err := os.Lstat(target); !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	// The new member is missing if it was moved into place and then removed.
+	for _, path := range []string{replaced, memberEntry(staging)} {
+		_, err := os.Lstat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return "", nil
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return staging, nil
+}
+
 // finishInstall completes an installation that was committed, and deletes the temporary directory.
 func (d *Dir) finishInstall() error {
-	target, staging, replaced := d.installPaths()
-	if _, err := os.Lstat(staging); errors.Is(err, fs.ErrNotExist) {
+	target, staging, _ := installPaths(d.path)
+	if isMissing(staging) {
 		return nil
 	}
-	_, err := os.Lstat(replaced)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	staged, err := stagedMember(d.path)
+	if staged != "" {
+		err = durable.Rename(memberEntry(staged), target)
 	}
-	committed := err == nil
-	_, err = os.Lstat(target)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return err
-	}
-	if committed && err != nil {
-		// The new member is missing if it was moved into place and then removed.
-		if err := durable.Rename(RaftPath(staging), target); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
 	}
 	// Sync even if the member was moved earlier, because that process may have been killed before its own sync.
 	if err := durable.SyncDir(filepath.Dir(target)); err != nil {

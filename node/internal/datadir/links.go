@@ -14,8 +14,12 @@ import (
 	"holdfast/wal/durable"
 )
 
-// An idle server can be configured to store parts of its data directory elsewhere. These parts become symbolic links,
-// so that the layout survives restarts and works with all tools.
+// An idle server can be configured to store parts of its data directory elsewhere. Each such part is replaced by a link:
+// a regular file that contains the path, because not all tools and file systems preserve symbolic links. A symbolic link
+// that the operator has created is treated the same way.
+
+// linkPrefix precedes the absolute path in a link.
+const linkPrefix = "Holdfast keeps this directory at: "
 
 // PathError describes why a directory cannot be used.
 type PathError struct{ Path, Reason string }
@@ -70,26 +74,26 @@ func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 	if persistent == "" {
 		return nil
 	}
-	target := filepath.Join(persistent, memberDir)
+	target := memberEntry(persistent)
 	switch {
-	case d.isMemberDir(target):
+	case isSameDir(RaftPath(d.path), target):
 		return nil // any old data is set aside or replaced as usual
 	case HasMember(persistent):
 		return &PathError{
 			Path:   target,
 			Reason: "already contains a member's data; specify another directory, or use recover_cluster to keep the data",
 		}
-	case !isUnused(target):
+	case !isEmpty(target):
 		return &PathError{Path: target, Reason: "is not empty; specify another directory"}
-	case checkRaftLink(persistent) != nil:
-		return &PathError{Path: filepath.Join(persistent, raftLink), Reason: "is not empty; specify another directory"}
+	case holdsRaftData(filepath.Join(persistent, raftDir)):
+		return &PathError{Path: filepath.Join(persistent, raftDir), Reason: "is not empty; specify another directory"}
 	}
 	return d.CheckNoData()
 }
 
 // CheckNoData returns an error if this server's member/ directory cannot be replaced because it contains data.
 func (d *Dir) CheckNoData() error {
-	if own := filepath.Join(d.path, memberDir); !isEmpty(own) {
+	if own := RaftPath(d.path); !isEmpty(own) {
 		return &PathError{
 			Path:   own,
 			Reason: "contains data from this server's former cluster; move the data elsewhere, or omit the path",
@@ -104,7 +108,7 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
 	}
-	if persistent != "" && !d.isMemberDir(filepath.Join(persistent, memberDir)) {
+	if persistent != "" && !isSameDir(RaftPath(d.path), memberEntry(persistent)) {
 		if err := d.moveMemberDir(persistent); err != nil {
 			return err
 		}
@@ -121,7 +125,12 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(own)) // never fails
 	name := fmt.Sprintf("holdfast-%08x", hash.Sum32())
-	return d.link(tmpDir, filepath.Join(ephemeral, name))
+	temp := filepath.Join(ephemeral, name)
+	if err := d.link(tmpDir, temp); err != nil {
+		return err
+	}
+	d.temp = temp
+	return nil
 }
 
 // moveMemberDir locks the directory persistent, and makes the empty member/ a link to a subdirectory of it.
@@ -130,8 +139,8 @@ func (d *Dir) moveMemberDir(persistent string) error {
 	if err != nil {
 		return &PathError{Path: persistent, Reason: err.Error()}
 	}
-	if err = createRaftLink(persistent); err == nil {
-		err = d.link(memberDir, filepath.Join(persistent, memberDir))
+	if err = writeRaftMarker(persistent, ""); err == nil { // recover_cluster accepts the path of raft/
+		err = d.link(memberDir, memberEntry(persistent))
 	}
 	if err != nil {
 		return errors.Join(err, diskLock.Close())
@@ -139,17 +148,7 @@ func (d *Dir) moveMemberDir(persistent string) error {
 	return d.replaceDiskLock(diskLock)
 }
 
-// isMemberDir reports whether path is already this server's member/ directory.
-func (d *Dir) isMemberDir(path string) bool {
-	own, err := os.Stat(filepath.Join(d.path, memberDir))
-	if err != nil {
-		return false
-	}
-	other, err := os.Stat(path)
-	return err == nil && os.SameFile(own, other)
-}
-
-// link replaces the named subdirectory with a symbolic link to target. member/ must be empty.
+// link replaces the named subdirectory with a link to target. member/ must be empty.
 func (d *Dir) link(name, target string) error {
 	link := filepath.Join(d.path, name)
 	if linkTarget(link) == target {
@@ -157,7 +156,7 @@ func (d *Dir) link(name, target string) error {
 	}
 	remove := os.Remove
 	if name == tmpDir {
-		remove = os.RemoveAll // unlike member/, tmp/ holds nothing that must be kept
+		remove = os.RemoveAll // unlike member/, it holds nothing that must be kept
 	}
 
 	err := durable.MkdirAll(target)
@@ -168,10 +167,7 @@ func (d *Dir) link(name, target string) error {
 		err = nil
 	}
 	if err == nil {
-		err = durable.Do("symlink", link, func() error { return os.Symlink(target, link) })
-	}
-	if err == nil {
-		err = durable.SyncDir(d.path)
+		err = writeLink(link, target)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
@@ -192,26 +188,54 @@ func (d *Dir) Paths() (persistent, ephemeral string) {
 	return parentOf(memberDir), parentOf(tmpDir)
 }
 
-// linkTarget returns the target of a symbolic link, or path itself if it is not a link.
-func linkTarget(path string) string {
-	if to, err := os.Readlink(path); err == nil {
-		return to
+// writeLink durably creates or replaces a link to target.
+func writeLink(path, target string) error {
+	target, err := filepath.Abs(target)
+	if err != nil {
+		return err
 	}
-	return path
+	return durable.ReplaceFile(path, []byte(linkPrefix+target+"\n"))
 }
 
-// checkLinks returns an error if member/ is a dangling link, which would make the server look new. It re-creates a
-// missing tmp/, and a member/ that an interrupted SetAside left missing.
-func checkLinks(dir string) error {
-	link := filepath.Join(dir, memberDir)
+// linkTarget returns the target of a link, or path itself if it is not a link. For a file that is not a readable link,
+// it returns a path below that file, on which every operation fails.
+func linkTarget(path string) string {
+	if target, err := os.Readlink(path); err == nil {
+		if filepath.IsAbs(target) {
+			return filepath.Clean(target)
+		}
+		if parent, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
+			return filepath.Join(parent, target)
+		}
+	}
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
+		return path
+	}
+	content, err := os.ReadFile(path)
+	target, isLink := strings.CutPrefix(string(content), linkPrefix)
+	if err != nil || !isLink || !filepath.IsAbs(target) {
+		return filepath.Join(path, "unreadable-link")
+	}
+	return filepath.Clean(strings.TrimSuffix(target, "\n"))
+}
+
+// checkMemberLink returns an error if member/ is a dangling link, which would make the server look new.
+func checkMemberLink(dir string) error {
+	link := memberEntry(dir)
 	target := linkTarget(link)
 	_, err := os.Stat(target)
 	dangling := target != link && err != nil
 	if dangling && !wasSetAside(dir, target) {
-		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, target, err)
+		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory; to start without its data, replace the link with an empty directory",
+			link, target, err)
 	}
+	return nil
+}
 
-	for _, path := range []string{target, linkTarget(filepath.Join(dir, tmpDir))} {
+// createSubdirs creates member/ and the directory for temporary files, or the targets of their links.
+func (d *Dir) createSubdirs() error {
+	d.temp = d.TempPath()
+	for _, path := range []string{RaftPath(d.path), d.temp} {
 		err := durable.MkdirAll(path)
 		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)
@@ -227,7 +251,7 @@ func checkLinks(dir string) error {
 func wasSetAside(dir, target string) bool {
 	former, _ := FormerDirs(dir) // on error, the caller reports a dangling link
 	return slices.ContainsFunc(former, func(path string) bool {
-		moved := linkTarget(RaftPath(path))
+		moved := RaftPath(path)
 		return strings.HasPrefix(moved, target+"-") && !isEmpty(moved)
 	})
 }
@@ -237,10 +261,10 @@ func wasSetAside(dir, target string) bool {
 func (d *Dir) Adopt(from *Dir) error {
 	dir, err := filepath.Abs(from.path)
 	if err == nil {
-		err = d.linkKeys(filepath.Join(dir, keystoreDir))
+		err = d.copyKey(dir)
 	}
 	if err == nil {
-		err = d.link(memberDir, linkTarget(filepath.Join(dir, memberDir)))
+		err = d.link(memberDir, RaftPath(dir))
 	}
 	if err != nil {
 		return errors.Join(err, from.Close())
@@ -258,15 +282,21 @@ func (d *Dir) replaceDiskLock(lock io.Closer) error {
 	return old.Close()
 }
 
-// linkKeys links to the keystore directory of an adopted member, unless this server has its own.
-func (d *Dir) linkKeys(dir string) error {
-	ours := filepath.Join(d.path, keystoreDir)
-	_, err := os.Lstat(ours)
-	hasOwn := !errors.Is(err, fs.ErrNotExist)
-	if hasOwn || isEmpty(dir) {
+// copyKey copies the key for the stored secrets of the adopted member in dir, unless this server has its own.
+func (d *Dir) copyKey(dir string) error {
+	own := filepath.Join(d.path, keyFile)
+	adopted := filepath.Join(dir, keyFile)
+	if !isMissing(own) || isMissing(adopted) {
 		return nil
 	}
-	if err := os.Symlink(dir, ours); err != nil {
+	key, err := os.ReadFile(adopted)
+	if err != nil {
+		return fmt.Errorf("key file: %w; make the file readable by this user", err)
+	}
+	if err = durable.MkdirAll(filepath.Dir(own)); err == nil {
+		err = durable.ReplaceFile(own, key)
+	}
+	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil

@@ -10,3 +10,5 @@ func lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 func isLocked(string) bool { return false }
 
 func checkWritable(string) error { return nil }
+
+func changeTime(string) int64 { return 0 }

@@ -60,3 +60,13 @@ func isLocked(dir string) bool {
 
 // checkWritable returns an error if the current user cannot create files in dir.
 func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
+
+// changeTime returns the time in Unix nanoseconds at which a file was last written or renamed, or 0 if it is unknown.
+// Unlike the modification time, it is not preserved by a copy.
+func changeTime(path string) int64 {
+	var stat unix.Stat_t
+	if err := unix.Stat(path, &stat); err != nil {
+		return 0
+	}
+	return stat.Ctim.Nano()
+}

@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/node"
 	"holdfast/wal"
 
 	"github.com/urfave/cli/v3"
@@ -40,7 +42,7 @@ func walInspect(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := wal.Inspect(cmd.Root().Writer, args[0]); err != nil {
+	if err := wal.Inspect(cmd.Root().Writer, logRoot(args[0])); err != nil {
 		return fmt.Errorf("wal %w", err)
 	}
 	return nil
@@ -51,7 +53,7 @@ func walVerify(_ context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	report, err := wal.Verify(args[0])
+	report, err := wal.Verify(logRoot(args[0]))
 	if wal.IsDamage(err) {
 		return fmt.Errorf("wal %w; do not delete anything; see docs/guides/troubleshooting.md", err)
 	}
@@ -93,4 +95,12 @@ func describeReport(report wal.Report) []byte {
 	}
 	text.WriteString("no corruption found\n")
 	return text.Bytes()
+}
+
+// logRoot returns dir, or the target of its member/ if that is a link.
+func logRoot(dir string) string {
+	if target := node.RaftDir(dir); target != filepath.Join(dir, "member") {
+		return target
+	}
+	return dir
 }
