@@ -107,7 +107,7 @@ func (r reply) cluster() transport.ClusterIdentity {
 
 // moveAsideCommand returns the quoted command that makes this node a new member, and keeps the data of self.
 func (c *Config) moveAsideCommand(self datadir.Identity) string {
-	path := datadir.RaftPath(c.DataDir)
+	path := datadir.MemberPath(c.DataDir)
 	return fmt.Sprintf("'mv %s %s.%.8s'", path, path, self.Lineage)
 }
 
@@ -187,7 +187,7 @@ func (c *Config) errCannotJoin(cause error, replies []reply, advice string) erro
 // errRestoreMismatch returns the error for flags that contradict the restored addresses in the described way.
 func (c *Config) errRestoreMismatch(addrs []string, format string, args ...any) error {
 	return fmt.Errorf("start: %s: %w: the snapshot was restored for the members at %s, but %s; on every member, move %s elsewhere and restore the snapshot with --name, --initial-advertise-peer-urls and an --initial-cluster that lists all members; if the restored list is right, correct the flags",
-		c.DataDir, ErrRestoreMismatch, strings.Join(addrs, ","), fmt.Sprintf(format, args...), datadir.RaftPath(c.DataDir))
+		c.DataDir, ErrRestoreMismatch, strings.Join(addrs, ","), fmt.Sprintf(format, args...), datadir.MemberPath(c.DataDir))
 }
 
 // errBootstrapped returns the error for a member that has no log but is known to the peer at addr. Reusing its old ID

@@ -155,11 +155,11 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// memberEntry returns the path of member/ in dir, which may be a link.
-func memberEntry(dir string) string { return filepath.Join(dir, memberDir) }
+// MemberPath returns the path of member/ in dir, which may be a link.
+func MemberPath(dir string) string { return filepath.Join(dir, memberDir) }
 
 // RaftPath returns the directory that holds the identity, log and snapshots of the member in dir.
-func RaftPath(dir string) string { return linkTarget(memberEntry(dir)) }
+func RaftPath(dir string) string { return linkTarget(MemberPath(dir)) }
 
 // BootstrapPath returns the file in which a server with --bootstrap-expect stores its state until it has a log.
 func BootstrapPath(dir string) string { return filepath.Join(RaftPath(dir), bootstrapFile) }

@@ -66,7 +66,7 @@ func formerDirs(dir, prefix string) (former []string, err error) {
 // SetAside prepares member/ for a new member, keeping the --bootstrap-expect state. It returns the subdirectory to
 // which a former member's data was moved, or "" if there was none.
 func SetAside(dir string) (former string, err error) {
-	link := memberEntry(dir)
+	link := MemberPath(dir)
 	current := linkTarget(link)
 	old, hasLog, err := LoadIdentity(dir)
 	if err != nil {
@@ -83,7 +83,7 @@ func SetAside(dir string) (former string, err error) {
 	if err := durable.MkdirAll(former); err != nil {
 		return "", err
 	}
-	destination := memberEntry(former)
+	destination := MemberPath(former)
 	if current != link {
 		// member/ links to another file system, so the data is renamed there. Link to its new name first, so that a crash
 		// cannot leave it unreferenced.

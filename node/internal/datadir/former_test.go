@@ -59,7 +59,7 @@ func TestInterruptedSetAsideOfLinkedDataCanBeRepeated(t *testing.T) {
 	for step, done := 0, false; !done; step++ {
 		dir, disk := t.TempDir(), t.TempDir()
 		want := createMember(t, disk, Identity{Lineage: kernel.Lineage{1}})
-		require.NoError(t, writeLink(memberEntry(dir), RaftPath(disk)))
+		require.NoError(t, writeLink(MemberPath(dir), RaftPath(disk)))
 		count := 0
 		durable.Do = func(op, path string, f func() error) error {
 			count++

@@ -64,7 +64,7 @@ func planOpen(dir string) (openPlan, error) {
 	}
 
 	switch {
-	case isMissing(memberEntry(dir)) && !HadMember(dir):
+	case isMissing(MemberPath(dir)) && !HadMember(dir):
 		err = checkNoOtherMember(dir, entries)
 	case HasEtcdData(dir) && exists(filepath.Join(RaftPath(dir), idFile)):
 		err = fmt.Errorf("data directory: %s: %w: it contains files of both holdfast and etcd; replace the whole directory instead of copying a restored directory into it",
@@ -84,7 +84,7 @@ func planOpen(dir string) (openPlan, error) {
 func checkNoOtherMember(dir string, entries []fs.DirEntry) error {
 	reject := func(reason string) error {
 		return fmt.Errorf("data directory: %s: %w: %s; to start without that data, set --data-dir to a new directory, or run 'mkdir %s'",
-			dir, ErrNotDataDirectory, reason, memberEntry(dir))
+			dir, ErrNotDataDirectory, reason, MemberPath(dir))
 	}
 	if holdsRaftData(dir) || exists(filepath.Join(dir, raftMarkerFile)) {
 		return reject("it is a part of a data directory; to use its data, set --data-dir to the directory that contains member/")

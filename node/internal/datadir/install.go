@@ -26,7 +26,7 @@ func (d *Dir) CheckUnused() error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w; nothing was changed; move %s elsewhere, or specify a new directory with --data-dir",
-		d.path, ErrHasData, memberEntry(d.path))
+		d.path, ErrHasData, MemberPath(d.path))
 }
 
 // Install replaces member/, and deletes its previous contents. write must create the new member in the temporary data
@@ -69,7 +69,7 @@ func stagedMember(dir string) (string, error) {
 		return "", err
 	}
 	// The new member is missing if it was moved into place and then removed.
-	for _, path := range []string{replaced, memberEntry(staging)} {
+	for _, path := range []string{replaced, MemberPath(staging)} {
 		_, err := os.Lstat(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return "", nil
@@ -89,7 +89,7 @@ func (d *Dir) finishInstall() error {
 	}
 	staged, err := stagedMember(d.path)
 	if staged != "" {
-		err = durable.Rename(memberEntry(staged), target)
+		err = durable.Rename(MemberPath(staged), target)
 	}
 	if err != nil {
 		return err

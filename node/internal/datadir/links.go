@@ -74,7 +74,7 @@ func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 	if persistent == "" {
 		return nil
 	}
-	target := memberEntry(persistent)
+	target := MemberPath(persistent)
 	switch {
 	case isSameDir(RaftPath(d.path), target):
 		return nil // any old data is set aside or replaced as usual
@@ -108,7 +108,7 @@ func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
 	}
-	if persistent != "" && !isSameDir(RaftPath(d.path), memberEntry(persistent)) {
+	if persistent != "" && !isSameDir(RaftPath(d.path), MemberPath(persistent)) {
 		if err := d.moveMemberDir(persistent); err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (d *Dir) moveMemberDir(persistent string) error {
 		return &PathError{Path: persistent, Reason: err.Error()}
 	}
 	if err = writeRaftMarker(persistent, ""); err == nil { // recover_cluster accepts the path of raft/
-		err = d.link(memberDir, memberEntry(persistent))
+		err = d.link(memberDir, MemberPath(persistent))
 	}
 	if err != nil {
 		return errors.Join(err, diskLock.Close())
@@ -221,7 +221,7 @@ func linkTarget(path string) string {
 
 // checkMemberLink returns an error if member/ is a dangling link, which would make the server look new.
 func checkMemberLink(dir string) error {
-	link := memberEntry(dir)
+	link := MemberPath(dir)
 	target := linkTarget(link)
 	_, err := os.Stat(target)
 	dangling := target != link && err != nil

@@ -82,7 +82,7 @@ func raftRemoved(dir string) (bool, error) {
 	if err != nil {
 		return false, errUnreadable(dir, err)
 	}
-	member := memberEntry(dir)
+	member := MemberPath(dir)
 	record := filepath.Join(dir, lastMemberFile)
 	removed := !m.hasRaft && m.member != "" && m.member == m.last.Token
 	switch {
@@ -123,7 +123,7 @@ func unusedRemovedDir(dir string) string {
 // discardMember sets member/ aside. The data is not deleted, because the operator may have moved raft/ in order to keep it.
 func (d *Dir) discardMember(log *logs.Logger) error {
 	removed := unusedRemovedDir(d.path)
-	if err := durable.Rename(memberEntry(d.path), removed); err != nil {
+	if err := durable.Rename(MemberPath(d.path), removed); err != nil {
 		return err
 	}
 	log.Warnf("data directory: raft/ was removed, so this node starts without its data, which is now in %s; delete it when it is no longer needed",
@@ -149,7 +149,7 @@ func recordMember(dir string) error {
 	current := lastMember{Token: m.member}
 	hasRecord := m.member != "" || HadMember(dir)
 	if hasRecord {
-		current.Symlink, _ = os.Readlink(memberEntry(dir)) // fails unless it is a symbolic link
+		current.Symlink, _ = os.Readlink(MemberPath(dir)) // fails unless it is a symbolic link
 	}
 	if m.hasRaft && m.raft == m.member && m.last == current {
 		return nil
@@ -180,13 +180,7 @@ func writeMarker(dir string) error {
 
 // writeRaftMarker durably creates raft/ in dir, with the given token.
 func writeRaftMarker(dir, token string) error {
-	path := filepath.Join(dir, raftDir)
-	if target, _ := os.Readlink(path); target == memberDir { // created by development builds
-		if err := durable.Remove(path); err != nil {
-			return err
-		}
-	}
-	if err := durable.MkdirAll(path); err != nil {
+	if err := durable.MkdirAll(filepath.Join(dir, raftDir)); err != nil {
 		return err
 	}
 	return durable.ReplaceFile(raftMarkerPath(dir), []byte(raftMarkerText+token+"\n"))

@@ -80,7 +80,7 @@ func (m *DamagedMember) Salvage(keep string, self members.Peer, described kernel
 	if err != nil {
 		return err
 	}
-	writer := StoppedMember{State: m.State, stores: &stores{snapshots: snapshots}, term: m.term}
+	writer := StoppedMember{State: m.State, FormerID: m.FormerID, stores: &stores{snapshots: snapshots}, term: m.term}
 	m.State.Skip(m.MaxIndex)
 	if err := writer.KeepOnly(self, described, lineage); err != nil {
 		return err
