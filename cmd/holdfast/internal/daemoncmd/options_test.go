@@ -179,6 +179,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		c.Log = nil
 		c.StartGossip = nil
 		c.LookupHost = nil
+		c.ReadEtcdRestore = nil
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
@@ -188,7 +189,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 				"EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule",
 				"ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir",
 				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners",
-				"DisabledPaths", "settings",
+				"DisabledPaths", "EtcdWALDir", "settings",
 			}, field.Name) {
 			continue // used directly by run
 		}
