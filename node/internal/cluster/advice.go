@@ -69,16 +69,13 @@ func otherClusterObstacle(self datadir.Identity, r reply) obstacle {
 
 // standaloneObstacle is peerObstacle for a standalone member.
 func (c *Config) standaloneObstacle(self datadir.Identity, r reply) obstacle {
-	flags := "--initial-cluster"
-	if c.Mode == Server {
-		flags = "--join and --retry-join"
-	}
 	return peerObstacle(r, fmt.Sprintf("that peer reports %v, but %s holds a separate single-member cluster from an earlier start (%v); "+
-		"to create one empty cluster, stop all members, run %s on each, and start them again; "+
-		"to keep the data of %s, stop this member, %s; "+
-		"to keep this member's data, restart it without %s, and add the others with empty data directories",
+		"if the address is wrong, correct it; otherwise, stop all members first; "+
+		"to create one empty cluster, rename member/ on each (here: %s), and start them again; "+
+		"to keep the data of %s, start only its cluster, wait until it serves, %s; "+
+		"to keep this member's data, start only this member, and add the others with empty data directories",
 		r.cluster(), c.DataDir, clusterIdentity(self), c.moveAsideCommand(self), r.addr,
-		c.replaceAdvice(self, r.addr, c.listedID(r)), flags))
+		c.replaceAdvice(self, r.addr, c.listedID(r))))
 }
 
 // formerClusterObstacle returns the obstacle for a member that would create a cluster, although that of r lists it.
@@ -137,7 +134,7 @@ func (c *Config) errSuperseded(self datadir.Identity) error {
 		cause = fmt.Sprintf("lists this member as a voter, but this member has since created a new cluster in an empty directory (%v)", clusterIdentity(self))
 	}
 	return fmt.Errorf("%s: member %016x: %w: the cluster at %s (%s) %s; no data was deleted; to keep that cluster, %s; "+
-		"to keep this member's data instead, stop all other members, run 'holdfast recover --data-dir %s', start this member, and add the others with empty data directories; see docs/guides/troubleshooting.md",
+		"to keep this member's data instead, stop all other members and rename their member/, run 'holdfast recover --data-dir %s', start this member, and add the others again; see docs/guides/troubleshooting.md",
 		c.DataDir, self.Member, ErrSuperseded, other.Addr, other.Cluster, cause, c.replaceAdvice(self, other.Addr, other.ListedAs), c.DataDir)
 }
 

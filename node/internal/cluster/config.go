@@ -186,6 +186,11 @@ func (c *Config) joinList() []string { return slices.Concat(c.Join, c.RetryJoin)
 
 func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatacenter) }
 
+// inDatacenter reports whether a peer's Config.Datacenter matches.
+func (c *Config) inDatacenter(name string) bool {
+	return cmp.Or(name, DefaultDatacenter) == c.datacenter()
+}
+
 // peerAddr returns the peer address that this node's flags advertise. See also [Manager.peerAddr].
 func (c *Config) peerAddr() string {
 	addr, _ := hostPort(c.peerURL()) // validated at startup

@@ -131,6 +131,7 @@ func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
 func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 	config := m.cfg.Replica
 	config.Name = m.cfg.Name
+	config.Datacenter = m.cfg.Datacenter
 	config.CapacityBytes = uint64(m.cfg.CapacityBytes)
 	config.Network = m.cfg.Network
 	config.Log = m.cfg.Log.Module("replica")

@@ -401,9 +401,9 @@ func checkRestoredList(cfg *Config, id datadir.Identity) error {
 }
 
 // isListedBy reports whether r lists a member with this node's address, and with its name or no name yet. With another
-// name, the address was merely reused.
+// name or datacenter, the address was merely reused.
 func (c *Config) isListedBy(r reply) bool {
-	return slices.ContainsFunc(r.Members, func(m kernel.Member) bool {
+	return c.inDatacenter(r.Datacenter) && slices.ContainsFunc(r.Members, func(m kernel.Member) bool {
 		return hasPeerURL(&m, c.peerURL()) && (m.Name == c.Name || m.Name == "")
 	})
 }

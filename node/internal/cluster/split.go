@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -86,20 +87,32 @@ func isRecoveredFrom(r reply, lineage kernel.Lineage, servers []members.Peer) bo
 }
 
 // listedVoter returns the ID under which the cluster of r lists the standalone member self as a voter that has run. That
-// member has then lost its data and started over. The cluster must have a leader, and the name must match, because
-// addresses are reused, and the ID of a static member is derived from its address.
+// member has then lost its data and started over. The cluster must have a leader.
 func listedVoter(r reply, self datadir.Identity, cfg *Config) (id uint64, found bool) {
 	isCopy := slices.ContainsFunc(r.Recoveries, func(recovery kernel.Recovery) bool { return recovery.From == self.Lineage })
 	if !self.Standalone || !r.hasLeader() || r.Lineage == self.Lineage || isCopy {
 		return 0, false
 	}
 	for _, m := range r.Members {
-		isSelf := m.Name == cfg.Name && (m.ID == self.Member || hasPeerURL(&m, cfg.peerURL()))
-		if isSelf && hasRun(m) && !m.Learner {
+		if isFormerSelf(m, r, self, cfg) && hasRun(m) && !m.Learner {
 			return m.ID, true
 		}
 	}
 	return 0, false
+}
+
+// isFormerSelf reports whether the member m in r was this node, and not an earlier user of its address.
+func isFormerSelf(m kernel.Member, r reply, self datadir.Identity, cfg *Config) bool {
+	switch {
+	case m.Name != cfg.Name || !cfg.inDatacenter(r.Datacenter):
+		return false
+	case m.ID == self.Member || r.ClusterID == self.Cluster: // both are derived from the address and the token
+		return true
+	case cfg.Mode == Static && cmp.Or(cfg.Token, DefaultToken) != DefaultToken: // the operator has chosen another token
+		return false
+	default: // a member update can specify an address at which the member has never run
+		return hasPeerURL(&m, cfg.peerURL()) && !m.Pinned
+	}
 }
 
 // yieldTo stops this member, and keeps it from starting again.

@@ -264,14 +264,22 @@ func TestIsRecoveredFrom(t *testing.T) {
 
 func TestListedVoter(t *testing.T) {
 	cfg := &Config{Name: "n1", PeerURLs: []string{"http://n1:1"}}
-	self := datadir.Identity{Member: 1, Lineage: kernel.Lineage{1}, Standalone: true}
+	self := datadir.Identity{Member: 1, Cluster: 7, Lineage: kernel.Lineage{1}, Standalone: true}
 	for name, row := range map[string]struct {
 		change func(*reply)
+		token  string
 		want   bool
 	}{
-		"same flags":     {change: func(*reply) {}, want: true},
-		"random ID":      {change: func(r *reply) { r.Members[0].ID = 2 }, want: true},
-		"updated URL":    {change: func(r *reply) { r.Members[0].PeerURLs = []string{"http://x:1"} }, want: true},
+		"same flags":         {change: func(*reply) {}, want: true},
+		"random ID":          {change: func(r *reply) { r.Members[0].ID = 2 }, want: true},
+		"updated URL":        {change: func(r *reply) { r.Members[0].PeerURLs = []string{"http://x:1"} }, want: true},
+		"same token":         {change: func(*reply) {}, token: "t", want: true},
+		"another token":      {change: func(r *reply) { r.Members[0].ID = 2 }, token: "t"},
+		"another datacenter": {change: func(r *reply) { r.Datacenter = "other" }},
+		"mistyped update": {change: func(r *reply) {
+			r.Members[0].ID = 2
+			r.Members[0].Pinned = true
+		}},
 		"no leader":      {change: func(r *reply) { r.Freshness = replica.Behind }},
 		"reused address": {change: func(r *reply) { r.Members[0].Name = "other" }},
 		"only added":     {change: func(r *reply) { r.Members[0].ClientURLs = nil }},
@@ -285,6 +293,7 @@ func TestListedVoter(t *testing.T) {
 			Members:   []kernel.Member{{ID: 1, Name: "n1", PeerURLs: cfg.PeerURLs, ClientURLs: []string{"http://n1:2"}}},
 		}}
 		row.change(&r)
+		cfg.Token = row.token
 		_, found := listedVoter(r, self, cfg)
 		assert.Equal(t, row.want, found, name)
 		_, found = listedVoter(r, datadir.Identity{Member: 1, Lineage: self.Lineage}, cfg)

@@ -25,9 +25,10 @@ const (
 
 // ClusterInfo is a member's description of its cluster, for nodes outside it.
 type ClusterInfo struct {
-	// Member is the ID of the responding member.
-	Member    uint64
-	ClusterID uint64
+	// Member and Datacenter are the ID and the Config.Datacenter of the responding member.
+	Member     uint64
+	Datacenter string
+	ClusterID  uint64
 	// Lineage is the cluster's lineage, or zero if the responding member has not learned it yet.
 	Lineage   kernel.Lineage
 	Freshness Freshness

@@ -84,6 +84,8 @@ type Config struct {
 	// list changes, before any later entry is applied. Default: no-op.
 	HadLog     []uint64
 	SaveHadLog func([]uint64) error
+	// Datacenter is reported in [ClusterInfo].
+	Datacenter string
 	// ClearStandalone, if not nil, is called after each entry once the state is no longer [kernel.State.Standalone]. An
 	// error stops the member.
 	ClearStandalone func() error

@@ -153,7 +153,13 @@ func (r *Replica) serveClusterInfo(_ context.Context, _ peer.Caller, req cluster
 	if req.From != "" && len(r.raft.servers()) == 1 {
 		r.cfg.OnOtherCluster(req.From)
 	}
-	info := ClusterInfo{Member: r.cfg.ID, ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
+	info := ClusterInfo{
+		Member:     r.cfg.ID,
+		Datacenter: r.cfg.Datacenter,
+		ClusterID:  r.cfg.ClusterID,
+		Lineage:    r.Identity().Lineage,
+		Freshness:  Behind,
+	}
 
 	rf := r.currentRaft()
 	lastIndex, err := r.stores.log.LastIndex()
