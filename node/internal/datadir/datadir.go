@@ -21,7 +21,7 @@ const (
 	markerFile = "snap"
 	// These let an operator discard the member by removing raft/; see markers.go.
 	raftDir        = "raft"
-	raftMarkerFile = "holdfast-member" // in raft/
+	raftMarkerFile = "current-member" // in raft/
 	lastMemberFile = "last-member"
 	removedDir     = memberDir + ".removed"
 	// stagingSuffix follows the name of member/ in the name of the temporary directory of [Dir.Install].

@@ -232,3 +232,15 @@ func TestInterruptedReplacementIsNeverAmbiguous(t *testing.T) {
 		require.Equal(t, committed, contents.Identity.Restored, "step %d", step)
 	}
 }
+
+func TestMisplacedCopyOfMemberIsRejected(t *testing.T) {
+	for _, place := range []string{".", "member/member"} {
+		dir := t.TempDir()
+		require.NoError(t, os.MkdirAll(MemberPath(dir), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Join(dir, place, logDir), 0o700))
+		for _, name := range []string{idFile, markerFile} {
+			require.NoError(t, os.WriteFile(filepath.Join(dir, place, name), []byte("x"), 0o600))
+		}
+		require.ErrorIs(t, New(dir).Open(nil /* log */), errAmbiguous, place)
+	}
+}

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -70,7 +71,7 @@ func planOpen(dir string) (openPlan, error) {
 		err = fmt.Errorf("data directory: %s: %w: it contains files of both holdfast and etcd; replace the whole directory instead of copying a restored directory into it",
 			RaftPath(dir), ErrDamaged)
 	default:
-		err = checkMemberLink(dir)
+		err = cmp.Or(checkMemberLink(dir), checkNotMisplaced(dir))
 	}
 	if err != nil {
 		return openPlan{}, err
@@ -102,13 +103,32 @@ func checkNoOtherMember(dir string, entries []fs.DirEntry) error {
 	return nil
 }
 
+// checkNotMisplaced returns an error if dir has no member because a copy of member/ was put one level too high or too low.
+func checkNotMisplaced(dir string) error {
+	member := RaftPath(dir)
+	if exists(filepath.Join(member, idFile)) {
+		return nil
+	}
+	for _, path := range []string{dir, MemberPath(member)} {
+		if holdsMemberFiles(path) {
+			return fmt.Errorf("data directory: %s: %w: the files of a member are in %s; to use them, move them into %s; to start as a new member, move them elsewhere",
+				dir, errAmbiguous, path, member)
+		}
+	}
+	return nil
+}
+
+// holdsMemberFiles reports whether dir looks like member/ of Holdfast.
+func holdsMemberFiles(dir string) bool {
+	return exists(filepath.Join(dir, logDir)) && exists(filepath.Join(dir, idFile)) && exists(filepath.Join(dir, markerFile))
+}
+
 // holdsRaftData reports whether dir looks like member/ of Holdfast or etcd, or like raft/ of Consul.
 func holdsRaftData(dir string) bool {
 	has := func(name string) bool { return exists(filepath.Join(dir, name)) }
-	holdfast := has(logDir) && has(idFile) && has(markerFile)
 	etcd := has("snap/db") || has("snap") && has("wal")
 	consul := has("raft.db") || has("wal/wal-meta.db")
-	return holdfast || etcd || consul
+	return holdsMemberFiles(dir) || etcd || consul
 }
 
 func errUnreadable(dir string, err error) error {

@@ -87,13 +87,13 @@ func raftRemoved(dir string) (bool, error) {
 	removed := !m.hasRaft && m.member != "" && m.member == m.last.Token
 	switch {
 	case removed && copiedAfterRemoval(dir):
-		return false, fmt.Errorf("data directory: %s: %w: raft/ was removed, but member/ was copied afterward; to start with that data, run 'rm %s'; to start without it, run 'mv %s %s'",
+		return false, fmt.Errorf("data directory: %s: %w: raft/ is missing, but member/ seems to be a recent copy; to use the data in member/, run 'rm %s'; to start as a new member, run 'mv %s %s'",
 			dir, errAmbiguous, record, member, unusedRemovedDir(dir))
 	case m.raft != "" && m.raft != m.member && m.raft != m.last.Token:
-		return false, fmt.Errorf("data directory: %s: %w: raft/ was put back without its member/, which holds the data; to use that data, replace %s with a copy, or with the %s directory to which it was moved; to start without it, run 'rm -f %s %s'",
+		return false, fmt.Errorf("data directory: %s: %w: raft/ holds no data, and does not belong to the current member/; to use the member to which raft/ belongs, replace %s with its copy or its %s directory; to use member/ as it is, even if it is empty, run 'rm -f %s %s'",
 			dir, errAmbiguous, member, removedDir, record, raftMarkerPath(dir))
 	case m.hasRaft && m.last.Symlink != "" && isMissing(member):
-		return false, fmt.Errorf("data directory: %s: %w: member/ was a symbolic link, which a copy may have skipped; to start with its data, run 'ln -s %s %s'; to start without it, run 'mkdir %s'",
+		return false, fmt.Errorf("data directory: %s: %w: member/ was a symbolic link, which a copy may have skipped; to start with its data, run 'ln -s %s %s'; to start as a new member, run 'mkdir %s'",
 			dir, errAmbiguous, m.last.Symlink, member, member)
 	}
 	return removed, nil
@@ -126,8 +126,8 @@ func (d *Dir) discardMember(log *logs.Logger) error {
 	if err := durable.Rename(MemberPath(d.path), removed); err != nil {
 		return err
 	}
-	log.Warnf("data directory: raft/ was removed, so this node starts without its data, which is now in %s; delete it when it is no longer needed",
-		linkTarget(removed))
+	log.Warnf("data directory: raft/ was removed, so this node starts without its data, which is now in %s; delete it when it is no longer needed; to undo this, stop the node, move the new member/ elsewhere, and rename %s to member",
+		linkTarget(removed), filepath.Base(removed))
 	return durable.SyncDir(d.path)
 }
 
