@@ -222,6 +222,11 @@ func (s *server) restoreOnline() *kernel.State {
 	}
 	s.request("POST", "/api/v1/secrets/rotate", nil)
 	body, saved := s.save()
+	if v := s.Member().Applied(); v.Restoring.ID != "" && !v.Job.Running() {
+		// The disk of a sole voter was copied during a restore, or the drill was interrupted during its own. The leader
+		// rejects other restores until that one has been idle for longer than a run lasts.
+		return saved
+	}
 	s.request("DELETE", "/api/v1/secrets/a", nil)
 	s.request("PUT", "/api/v1/secrets/c", []byte(`{"value":"undone"}`))
 	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota+1), nil)
