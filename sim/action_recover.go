@@ -8,7 +8,7 @@ import (
 	"holdfast/sim/internal/note"
 )
 
-// drillName is the name of the machine on which recoveries and offline restores run.
+// drillName is the name of the machine on which recoveries, offline restores and split clusters run.
 const drillName = "d1"
 
 // recoverCopy copies a member's disk to the drill machine, which recovers a new cluster from it and checks the result
@@ -50,19 +50,50 @@ func restoreCluster(n *nemesis, f *injection) (string, func()) {
 	if !n.s.canDrill() {
 		return "", nil
 	}
-	d := n.s.drill
+	n.s.startScript(f, drawInterruption)
+	return "a snapshot is restored on the members of a separate cluster", nil
+}
+
+// splitBrain makes the drill machine run clusters that meet each other, and check which of them stops (see
+// sim/guest/split.go). It is interrupted like a restore drill.
+func splitBrain(n *nemesis, f *injection) (string, func()) {
+	if !n.s.canDrill() {
+		return "", nil
+	}
+	n.s.startScript(f, drawEarlyInterruption)
+	return "two separate clusters meet", nil
+}
+
+// startScript starts a drill on an empty disk. The guest's role is the name of the fault's action. Unless the fault is
+// uninterrupted, draw chooses a failure at each interruptible step.
+func (s *scenario) startScript(f *injection, draw func(*rand.Rand) *diskFailure) {
+	d := s.drill
 	r := rand.New(rand.NewPCG(f.chance(0), 0))
 	d.Disk = disk.New()
-	d.Args = []string{"restore", note.RestoreDrill{Seed: r.Uint64()}.Arg(), n.s.w.plan.Knobs.Arg()}
-	n.s.startDrill(func(kind note.Kind, data []byte) {
+	d.Args = []string{string(f.Action), note.Script{Seed: r.Uint64()}.Arg(), s.w.plan.Knobs.Arg()}
+	s.startDrill(func(kind note.Kind, data []byte) {
 		switch {
 		case kind == note.Progress:
 			d.Args[1] = string(data)
 		case kind == note.Interruptible && f.Variant != fault.Uninterrupted:
-			d.cond.failure = drawInterruption(r, f.Variant == fault.WithPowerCut)
+			seed := r.Uint64()
+			d.cond.failure = draw(r)
+			if failure := d.cond.failure; failure != nil {
+				failure.chance = func(i uint64) uint64 { return rand.NewPCG(seed, i).Uint64() }
+				failure.cutsPower = f.Variant == fault.WithPowerCut
+			}
 		}
 	})
-	return "a snapshot is restored on the members of a separate cluster", nil
+}
+
+// drawEarlyInterruption draws one of the next few fsyncs, in which a member records a recovery, a new cluster or its stop.
+// It usually returns nil, because each interruption costs an election.
+func drawEarlyInterruption(r *rand.Rand) *diskFailure {
+	const syncs = 16
+	if r.IntN(3) > 0 {
+		return nil
+	}
+	return &diskFailure{op: disk.OpSync, after: r.Int64N(syncs)}
 }
 
 // A member's restore, first start and first election have about this many disk operations and fsyncs in total, and this
@@ -75,13 +106,8 @@ const (
 
 // drawInterruption draws a disk operation of the next steps of a restore drill, or returns nil. Most are fsyncs, because the
 // most data is unsynced then.
-func drawInterruption(r *rand.Rand, cutsPower bool) *diskFailure {
-	seed := r.Uint64()
-	failure := &diskFailure{
-		op:        disk.OpSync,
-		chance:    func(i uint64) uint64 { return rand.NewPCG(seed, i).Uint64() },
-		cutsPower: cutsPower,
-	}
+func drawInterruption(r *rand.Rand) *diskFailure {
+	failure := &diskFailure{op: disk.OpSync}
 	switch r.IntN(6) {
 	case 0:
 		failure.op = 0

@@ -94,6 +94,7 @@ func actionOf(name fault.Action) action {
 		fault.Mistake:          mistake,
 		fault.Recover:          recoverCopy,
 		fault.Restore:          restoreCluster,
+		fault.SplitBrain:       splitBrain,
 	}[name]
 }
 
@@ -360,7 +361,8 @@ func (n *nemesis) allRegistered() bool {
 }
 
 func (f *injection) mayPreventElection() bool {
-	return !slices.Contains([]fault.Action{fault.ClockStep, fault.ClockRate, fault.Recover, fault.Restore}, f.Action)
+	harmless := []fault.Action{fault.ClockStep, fault.ClockRate, fault.Recover, fault.Restore, fault.SplitBrain}
+	return !slices.Contains(harmless, f.Action)
 }
 
 // minRedundantVoters is the size of the smallest cluster that tolerates the loss of a voter.

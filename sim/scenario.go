@@ -51,7 +51,7 @@ type scenario struct {
 	client  *machine
 	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
-	// drill is the machine used by the "recover" and "restore" faults.
+	// drill is the machine used by the "recover", "restore" and "split-brain" faults.
 	drill *machine
 	// drilling is set from the start of a drill until it has succeeded. recovered is set once a recovery drill has begun.
 	drilling, recovered bool

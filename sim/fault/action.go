@@ -67,6 +67,8 @@ const (
 	Recover Action = "recover"
 	// Restore restores a snapshot on all, some or one of the members of a separate cluster, and checks the result.
 	Restore Action = "restore"
+	// SplitBrain lets two separate clusters meet, and checks that the right one stops, or that neither does.
+	SplitBrain Action = "split-brain"
 )
 
 // Variant is a form of an action.
@@ -197,7 +199,7 @@ const (
 	Outsider      Variant = "outsider" // an additional node starts with flags that must keep it out of the cluster
 )
 
-// Variants of Recover and Restore. An interrupted recovery starts over, and an interrupted restore repeats its last step.
+// Variants of Recover, Restore and SplitBrain. An interrupted recovery starts over, and the others repeat their last step.
 const (
 	Uninterrupted Variant = "uninterrupted"
 	WithPowerCut  Variant = "with-power-cut"

@@ -21,8 +21,9 @@ func main() {
 }
 
 func run(args []string) error {
+	const roles = "member, node, recover, restore, split-brain, client, operator, or monitor"
 	if len(args) == 0 {
-		return fmt.Errorf("guest: missing role; expected member, node, recover, restore, client, operator, or monitor")
+		return fmt.Errorf("guest: missing role; expected %s", roles)
 	}
 	switch args[0] {
 	case "member":
@@ -33,6 +34,8 @@ func run(args []string) error {
 		return recoverCopy(args[1:])
 	case "restore":
 		return restoreCluster(args[1:])
+	case "split-brain":
+		return splitBrain(args[1:])
 	case "client":
 		return clients(args[1:])
 	case "operator":
@@ -45,5 +48,5 @@ func run(args []string) error {
 		operator.Monitor(transport.TCP(), args[1:], func(s operator.Sample) { sendJSON(note.Sample, s) })
 		return nil
 	}
-	return fmt.Errorf("guest: unknown role %q; expected member, node, recover, restore, client, operator, or monitor", args[0])
+	return fmt.Errorf("guest: unknown role %q; expected %s", args[0], roles)
 }

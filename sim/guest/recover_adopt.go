@@ -27,14 +27,17 @@ const (
 func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server {
 	return d.start(name, ip, func(cfg *node.Config) {
 		cfg.Mode, cfg.QuotaBytes = node.ModeServer, 0
-		cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
-			// The private network has no UDP. With this option, packets travel over peer connections.
-			return gossip.Start(c, gossip.Options{RequireTLS: true})
-		}
+		cfg.StartGossip = startPrivateGossip
 		if adjust != nil {
 			adjust(cfg)
 		}
 	})
+}
+
+// startPrivateGossip starts gossip on a drill's network, which has no UDP. With RequireTLS, packets travel over peer
+// connections.
+func startPrivateGossip(c node.GossipConfig) (node.Gossip, error) {
+	return gossip.Start(c, gossip.Options{RequireTLS: true})
 }
 
 // adopt makes an idle server recover the cluster from the data in dir, with recover_cluster.

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -15,7 +14,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/sim/internal/note"
-	"holdfast/transport/transporttest"
 	"holdfast/wal/durable"
 )
 
@@ -60,31 +58,18 @@ type machine struct {
 }
 
 // restoreDrill creates a cluster of three members, and restores its snapshot as in docs/guides/disaster.md, often with mistakes.
-//
-// Its steps are a function of the seed. After a power cut or a disk error, the next process draws them again, skips those
-// that were completed, and repeats the interrupted one. The function of a step must therefore neither use r nor change the
-// description of a machine.
 type restoreDrill struct {
-	drill    *drill
-	progress note.RestoreDrill
-	r        *rand.Rand
-	machines []*machine
-	// position is the number of the current step, and interrupted that of the step at which this process resumes, or 0.
-	position, interrupted int
-	snapshots             map[string]*kernel.State // by path; see snapshot
+	script
+	machines  []*machine
+	snapshots map[string]*kernel.State // by path; see snapshot
 }
 
 // restoreCluster runs a restore drill. It exits with status 1 if a check fails.
 func restoreCluster(args []string) error {
-	d := &restoreDrill{drill: &drill{memory: transporttest.NewMemory()}, snapshots: map[string]*kernel.State{}}
-	d.progress.Acknowledged = map[string][]string{}
-	if len(args) != 2 || json.Unmarshal([]byte(args[0]), &d.progress) != nil {
-		return fmt.Errorf("guest: restore: invalid arguments %q; expected DRILL KNOBS", args)
+	d := &restoreDrill{snapshots: map[string]*kernel.State{}}
+	if err := d.load(args, d.launchEnabled); err != nil {
+		return err
 	}
-	d.drill.knobs = args[1]
-	d.interrupted = d.progress.Step
-	d.r = rand.New(rand.NewPCG(d.progress.Seed, 0))
-	d.drill.memory.SetRoundTrip(oneOf(d.r, 0, time.Millisecond, 10*time.Millisecond))
 
 	d.createOldCluster()
 	d.replaceData(d.machines, d.drawOrigins())
@@ -99,40 +84,13 @@ func restoreCluster(args []string) error {
 	return nil
 }
 
-func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
-
-func shuffled[T any](r *rand.Rand, list []T) []T {
-	list = slices.Clone(list)
-	r.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
-	return list
-}
-
-// step runs the next step, unless an earlier process has completed it.
-func (d *restoreDrill) step(description string, run func()) {
-	d.position++
-	if d.position < d.interrupted {
-		return
-	}
-	if d.position == d.interrupted {
-		for _, i := range rand.Perm(len(d.machines)) {
-			if m := d.machines[i]; m.enabled {
-				d.launch(m)
-				time.Sleep(rand.N(50 * time.Millisecond))
-			}
+func (d *restoreDrill) launchEnabled() {
+	for _, i := range rand.Perm(len(d.machines)) {
+		if m := d.machines[i]; m.enabled {
+			d.launch(m)
+			time.Sleep(rand.N(50 * time.Millisecond))
 		}
 	}
-	d.progress.Step = d.position
-	note.Send(note.Progress, d.progress.Arg())
-	fmt.Fprintf(os.Stderr, "drill: step %d: %s\n", d.position, description)
-	run()
-}
-
-// interruptibleStep is like step, but lets the simulator aim a power cut or a disk error at this step and the next ones.
-func (d *restoreDrill) interruptibleStep(description string, run func()) {
-	d.step(description, func() {
-		note.Send(note.Interruptible, "")
-		run()
-	})
 }
 
 // createOldCluster starts a new cluster, and saves two snapshots. Each snapshot is followed by a write that it lacks.

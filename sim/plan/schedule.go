@@ -163,7 +163,7 @@ func enabledPercent(spec fault.Spec) int {
 		return 75
 	case fault.Silence, fault.Firewall, fault.BlackHole, fault.GradualSlowdown:
 		return 20 // their episodes are long, and liveness mode adds more of them
-	case fault.Recover, fault.Restore:
+	case fault.Recover, fault.Restore, fault.SplitBrain:
 		return 30
 	}
 	if spec.ByOperator() || spec.Needs != "" {

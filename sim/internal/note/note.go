@@ -51,9 +51,9 @@ const (
 	Stamps Kind = 22
 	// Sample reports how a member responded in liveness mode, as a JSON-encoded operator.Sample.
 	Sample Kind = 23
-	// Progress reports the JSON-encoded [RestoreDrill] with which the drill resumes if its process dies.
+	// Progress reports the JSON-encoded [Script] with which the drill resumes if its process dies.
 	Progress Kind = 24
-	// Interruptible reports that a restore drill begins a step that is worth interrupting.
+	// Interruptible reports that a drill begins a step that is worth interrupting.
 	Interruptible Kind = 25
 )
 

@@ -69,8 +69,8 @@ type Drill struct {
 // Arg encodes the drill as a command-line argument, in JSON.
 func (d Drill) Arg() string { return encode(d) }
 
-// RestoreDrill describes a restore drill and its progress.
-type RestoreDrill struct {
+// Script describes a restore or split-brain drill and its progress.
+type Script struct {
 	// Seed determines the steps.
 	Seed uint64 `json:"seed"`
 	// Step is the number of the last step that has begun, starting at 1.
@@ -80,7 +80,7 @@ type RestoreDrill struct {
 }
 
 // Arg encodes the drill as a command-line argument, in JSON.
-func (d RestoreDrill) Arg() string { return encode(d) }
+func (s Script) Arg() string { return encode(s) }
 
 func encode(v any) string {
 	b, err := json.Marshal(v)
