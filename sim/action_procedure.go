@@ -314,11 +314,13 @@ func (f *formation) newAddresses(in *injection, m *machine, done func()) {
 	done()
 }
 
-// takeOverAddress starts an unrelated single-node cluster at the address of a current member.
+// takeOverAddress starts an unrelated single-node cluster at the address of a current member. The node has another name,
+// or else it would be that member after the loss of its data, and would have to stop.
 func (f *formation) takeOverAddress(m *machine) {
 	f.halt(m)
 	f.wipe(m)
 	m.node.intendedCluster = "usurper"
+	m.node.flags.Name = "usurper"
 	m.node.joins = false
 	m.node.flags.Bootstrap = true
 	f.resume(m)
@@ -339,6 +341,9 @@ func (f *formation) reuseMachine(in *injection, m *machine, done func()) {
 			return
 		}
 		f.wipe(m)
+		if len(list) == 1 { // as in takeOverAddress, because a lagging member may still list the removed one
+			m.node.flags.Name = "neighbor"
+		}
 		var addrs []string
 		for _, one := range list {
 			addrs = append(addrs, peerAddr(one))
