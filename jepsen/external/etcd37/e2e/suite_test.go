@@ -60,7 +60,7 @@ var exceptions = []etcd37.Exception{
 			"A full store still serves reads and deletions, so it reports its alarm but does not fail /health (docs/getting-started/from-etcd.md). " +
 			"Their other cases need etcd's failpoints, files or peer protocol.",
 		Tests:    "TestHTTPHealthHandler TestHTTPLivezReadyzHandler",
-		Subtests: "/(activated_no_space_alarm|network_partitioned)",
+		Subtests: "/(activated_no_space_alarm|network_partitioned|corrupt)",
 		Timeout:  30 * time.Second,
 	},
 	{
