@@ -143,24 +143,27 @@ func (it *instanceTransport) closeCause(err error) error {
 	return err
 }
 
-// resendAppend handles an AppendEntries that failed with err. It sends the request again, without entries, until the peer
-// responds or raft no longer needs it, and returns the error of the last attempt.
+// appendWithRetries sends an AppendEntries. After a failure, it sends the request again, without entries, until the peer
+// responds or raft no longer needs it. It returns the error of the last attempt.
 //
 // raft v1.8.0 backs off exponentially after failed requests, for up to ten seconds, and the backoff cannot be
 // interrupted. A follower that has recovered would receive no entries during that time. The response is never
 // fabricated, because raft counts it as contact, and a leader without a quorum would not step down.
-func (it *instanceTransport) resendAppend(
-	id raft.ServerID,
-	target raft.ServerAddress,
-	args *raft.AppendEntriesRequest,
-	resp *raft.AppendEntriesResponse,
-	err error,
+func (it *instanceTransport) appendWithRetries(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
+	changed := it.t.cfg.Links.Changed()
+	err := it.replicate(id, target, args, resp)
+	if err == nil {
+		return nil
+	}
+
 	// The wait can be long, so release the entries, including any that were cut off to fit the request.
 	clear(args.Entries[:cap(args.Entries)])
 	args.Entries = args.Entries[:0]
 
-	for err != nil && it.awaitLink(args.Term, id, target) {
+	for err != nil && it.awaitLink(changed, args.Term, id, target) {
+		changed = it.t.cfg.Links.Changed()
 		err = it.newPipeline(ClassAppend, id, target).exchange(args, resp)
 	}
 	return err
@@ -168,15 +171,19 @@ func (it *instanceTransport) resendAppend(
 
 // awaitLink pauses, and then waits until there is a link to a peer. It returns false once this server no longer
 // replicates to the peer in term. raft does not report that, so it is polled.
-func (it *instanceTransport) awaitLink(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
+//
+// The pause ends early when changed is closed. The caller must obtain it from [link.Manager.Changed] before its last check
+// for a link, so that a link that has become available since then is not missed.
+func (it *instanceTransport) awaitLink(changed <-chan struct{}, term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
 	t := it.t
 	for t.cfg.Replicates(term, peer, addr) {
 		select {
-		case <-t.cfg.Links.Changed():
+		case <-changed:
 		case <-time.After(resendInterval):
 		case <-it.ctx.Done():
 			return false
 		}
+		changed = t.cfg.Links.Changed()
 		if t.linkTo(peer, addr) != nil {
 			return t.cfg.Replicates(term, peer, addr)
 		}

@@ -72,6 +72,44 @@ func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
 	})
 }
 
+// A link that becomes available between the check for a link and the wait for one must end that wait.
+func TestDelayedRequestDoesNotMissNewLink(t *testing.T) {
+	for name, tt := range map[string]struct {
+		request any
+		poll    int // the call of Config.Replicates during which the peer returns
+		want    error
+	}{
+		"append, before the first wait":   {request: entries(4, 7, "a"), poll: 1},
+		"append, between waits":           {request: entries(4, 7, "a"), poll: 3},
+		"snapshot, before the first wait": {request: install(4, 9, 2), poll: 1, want: ErrUnresponsive},
+		"snapshot, between waits":         {request: install(4, 9, 2), poll: 3, want: ErrUnresponsive},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var p *pair
+				var returned time.Time
+				polls := 0
+				replicates := func(uint64, raft.ServerID, raft.ServerAddress) bool {
+					polls++
+					if polls == tt.poll {
+						p.network.HealAll()
+						synctest.Wait()
+						require.NotNil(t, p.link())
+						returned = time.Now()
+					}
+					return true
+				}
+				p = newPair(t, func(c *Config) { c.Replicates = replicates }, agree)
+				p.network.Cut("s1", "s2")
+				eventually(t, "the link stalls", func() bool { return p.link() == nil })
+
+				require.ErrorIs(t, p.replicate(tt.request), tt.want)
+				require.Zero(t, time.Since(returned), "virtual time passes only if the request waits for a timer")
+			})
+		})
+	}
+}
+
 // An obsolete delayed request fails without a fabricated response.
 func TestObsoleteDelayedRequestFails(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *unresponsivePair){

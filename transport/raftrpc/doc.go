@@ -14,7 +14,7 @@
 //   - A vote is tied to the candidate's ID, not to its address ([Qualify]).
 //   - A server that has missed a candidate's addition or promotion can still vote for it (eligibleID).
 //   - Only raft retries failed requests, with one exception: a failed AppendEntries is resent without entries
-//     until the peer responds (resendAppend). Every response that raft sees comes from the peer; a suppressed
+//     until the peer responds (appendWithRetries). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.
 //   - Entries are pipelined, and raft receives each response together with the entries that it refers to (pipeline).
 //   - The log store may return before it has synced. A follower sends a success only after its own entries are durable

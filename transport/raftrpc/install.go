@@ -26,12 +26,13 @@ func (it *instanceTransport) install(
 	data io.Reader,
 ) error {
 	var err error
+	changed := it.t.cfg.Links.Changed()
 	if it.t.linkTo(id, target) == nil && it.t.cfg.Replicates(args.Term, id, target) {
-		// Wait here, as resendAppend does. An open file would keep using disk space after raft replaces the snapshot.
+		// Wait here, as appendWithRetries does. An open file would keep using disk space after raft replaces the snapshot.
 		if c, ok := data.(io.Closer); ok {
 			_ = c.Close() // read-only; raft closes it again later
 		}
-		it.awaitLink(args.Term, id, target)
+		it.awaitLink(changed, args.Term, id, target)
 		err = ErrUnresponsive
 	} else {
 		ended := it.t.cfg.OnSendSnapshot(id)

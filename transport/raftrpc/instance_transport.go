@@ -72,7 +72,7 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 // args.Entries afterward to update the follower's progress, and then sends the rest.
 //
 // Redundant heartbeats are skipped (see suppressesHeartbeat). Other requests are sent again if they fail (see
-// resendAppend).
+// appendWithRetries).
 func (it *instanceTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
@@ -94,11 +94,7 @@ func (it *instanceTransport) AppendEntries(
 			return fmt.Errorf("raftrpc: append to %s at %s: entry %d: %w", id, target, e.Index, ErrTermOnly)
 		}
 	}
-	err := it.replicate(id, target, args, resp)
-	if err != nil {
-		err = it.resendAppend(id, target, args, resp, err)
-	}
-	if err != nil {
+	if err := it.appendWithRetries(id, target, args, resp); err != nil {
 		return err
 	}
 
