@@ -152,7 +152,7 @@ func (it *instanceTransport) closeCause(err error) error {
 func (it *instanceTransport) appendWithRetries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
-	changed := it.t.cfg.Links.Changed()
+	changed := it.t.cfg.Links.Changed() // before each attempt; see awaitLink
 	err := it.replicate(id, target, args, resp)
 	if err == nil {
 		return nil
@@ -172,7 +172,7 @@ func (it *instanceTransport) appendWithRetries(
 // awaitLink pauses, and then waits until there is a link to a peer. It returns false once this server no longer
 // replicates to the peer in term. raft does not report that, so it is polled.
 //
-// The pause ends early when changed is closed. The caller must obtain it from [link.Manager.Changed] before its last check
+// The pause ends early when changed is closed. The caller must get changed from [link.Manager.Changed] before checking
 // for a link, so that a link that has become available since then is not missed.
 func (it *instanceTransport) awaitLink(changed <-chan struct{}, term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
 	t := it.t

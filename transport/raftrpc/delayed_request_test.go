@@ -110,6 +110,35 @@ func TestDelayedRequestDoesNotMissNewLink(t *testing.T) {
 	}
 }
 
+// A new link to another peer may end some pauses early, but must not turn the retries into a busy loop.
+func TestDelayedRequestKeepsPausingAfterUnrelatedLink(t *testing.T) {
+	for name, isCut := range map[string]bool{"peer is unreachable": true, "peer has no raft": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var p *pair
+				var linked time.Time
+				polls := 0
+				replicates := func(uint64, raft.ServerID, raft.ServerAddress) bool {
+					polls++
+					if polls == 1 {
+						newTransport(t, p.network, "s3", nil)
+						synctest.Wait()
+						linked = time.Now()
+					}
+					return polls < 10
+				}
+				p = newPair(t, func(c *Config) { c.Replicates = replicates }, nil)
+				if isCut {
+					p.network.Cut("s1", "s2")
+				}
+
+				require.Error(t, p.replicate(entries(4, 7, "a")))
+				require.GreaterOrEqual(t, time.Since(linked), resendInterval)
+			})
+		})
+	}
+}
+
 // An obsolete delayed request fails without a fabricated response.
 func TestObsoleteDelayedRequestFails(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *unresponsivePair){
