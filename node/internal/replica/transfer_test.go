@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -103,6 +104,7 @@ func TestTransferCandidateFollowsWinnerOfSameTerm(t *testing.T) {
 		loser, winner := c.live[(lead+1)%3], c.live[(lead+2)%3]
 		c.isolate((lead + 1) % 3)
 		require.NoError(t, loser.transport.StartElection(func() bool { return true }))
+		synctest.Wait() // raft responds before it raises its term
 		require.NoError(t, c.live[lead].TransferLeadership(winner.cfg.ID))
 		c.put(winner, "/k", "v")
 		require.Equal(t, winner.raft.term(), loser.raft.term())
