@@ -465,6 +465,9 @@ func TestClientAgentSkipsServerOfOtherCluster(t *testing.T) {
 						transporttest.NewMemory().Host("shell"), io.Discard)
 					require.NoError(t, err)
 					require.NoError(t, errors.Join(r.Run(), r.Close()))
+					// The old members would stop if they reached the recovered member.
+					c.Network.Cut("n1", "n2")
+					c.Network.Cut("n1", "n3")
 				}
 				c.node(1).Start()
 				c.node(1).WaitReady()
