@@ -157,6 +157,22 @@ func TestReadAheadEndsAtRecordBoundary(t *testing.T) {
 	require.EqualValues(t, l.Stats().Bytes, readBytes)
 }
 
+func TestReadAheadFitsInCache(t *testing.T) {
+	l := open(t, t.TempDir(), func(o *Options) {
+		o.SegmentBytes = DefaultSegmentBytes
+		o.CacheBytes = 1
+	})
+	stored := entries(1, 6, 1)
+	store(t, l, stored...)
+	var readBytes int64
+	for _, e := range stored {
+		_, _, onDisk, _ := l.locate(e.Index)
+		readBytes += onDisk.end - onDisk.off
+		requireEntry(t, l, e)
+	}
+	require.LessOrEqual(t, readBytes, int64(l.Stats().Bytes))
+}
+
 func TestDeleteRangeRejectsInteriorRange(t *testing.T) {
 	l := open(t, t.TempDir())
 	store(t, l, entries(1, 30, 1)...)

@@ -77,7 +77,8 @@ func (l *Log) locate(index uint64) (entry raft.Log, cached bool, onDisk diskRang
 	// Read the cache under l.mu, so that no truncation happens in between.
 	entry, cached = l.cache.get(index)
 	if !cached {
-		onDisk = seg.rangeOf(position, l.truncations)
+		// Entries that do not fit in the cache would have to be read again.
+		onDisk = seg.rangeOf(position, min(readAheadBytes, int64(l.cache.max)), l.truncations)
 	}
 	return entry, cached, onDisk, true
 }

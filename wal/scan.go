@@ -249,11 +249,11 @@ func (s *segmentScan) checkTail(dir string, k frameKey) error {
 }
 
 // rangeOf returns the position of the record of entry first+i, and of the following records that end within
-// readAheadBytes of its start. A part of a record would have to be read again.
-func (s *segment) rangeOf(i int, truncations uint64) diskRange {
+// maxBytes of its start. A part of a record would have to be read again.
+func (s *segment) rangeOf(i int, maxBytes int64, truncations uint64) diskRange {
 	start := int64(s.offsets[i])
 	last := i
-	for last+1 < len(s.offsets) && s.end(last+1)-start <= readAheadBytes {
+	for last+1 < len(s.offsets) && s.end(last+1)-start <= maxBytes {
 		last++
 	}
 	return diskRange{truncations: truncations, segment: s.first, off: start, end: s.end(last)}
