@@ -111,12 +111,12 @@ func (s *scenario) mustExit(m *machine) bool {
 // laggard returns a member that has not applied an entry of the current leader's term, or nil if there is none. That entry
 // is the leader's latest at the first call in the term, so that slow members do not chase a moving target.
 func (s *scenario) laggard() *machine {
-	servers := s.servers()
-	i := slices.IndexFunc(servers, func(m *machine) bool { return m.proc != nil && m.configurations.leads > 0 })
-	if i >= 0 && s.catchUpTo.term != servers[i].proc.term {
-		s.catchUpTo = servers[i].proc.last
+	// The leader need not be among the servers, which exclude a member that may have lost data.
+	i := slices.IndexFunc(s.members, func(m *machine) bool { return m.proc != nil && m.configurations.leads > 0 })
+	if i >= 0 && s.catchUpTo.term != s.members[i].proc.term {
+		s.catchUpTo = s.members[i].proc.last
 	}
-	for _, m := range servers {
+	for _, m := range s.servers() {
 		if i < 0 || m.proc == nil || m.proc.last.index < max(s.catchUpTo.index, 1) || m.proc.term > s.catchUpTo.term {
 			return m
 		}

@@ -13,6 +13,7 @@ import (
 
 // The read-back must not start early while a check of the quiet period could still fail.
 func TestReadBackWaitsForUnsettledMember(t *testing.T) {
+	var leader *machine
 	settled := func(change func(follower *machine)) bool {
 		s := &scenario{w: testWorld(t, plan.Plan{})}
 		for i := range 2 {
@@ -20,7 +21,8 @@ func TestReadBackWaitsForUnsettledMember(t *testing.T) {
 			m.proc = &process{Process: &engine.Process{}, m: m, term: 2, last: logEntry{index: 9, term: 2}}
 			s.members = append(s.members, m)
 		}
-		s.members[0].configurations.leads = 2
+		leader = s.members[0]
+		leader.configurations.leads = 2
 		change(s.members[1])
 		return s.readyForReadBack()
 	}
@@ -30,6 +32,7 @@ func TestReadBackWaitsForUnsettledMember(t *testing.T) {
 	}
 	assert.True(t, settled(func(*machine) {}))
 	assert.True(t, settled(destroy))
+	assert.True(t, settled(func(*machine) { leader.cond.destroyed = corrupted }), "the leader has survived bit rot")
 	for name, change := range map[string]func(*machine){
 		"down":            func(m *machine) { m.proc = nil },
 		"behind":          func(m *machine) { m.proc.last.index-- },
