@@ -44,8 +44,8 @@ snapshot-retain: 24
 #client-crl-file: /etc/holdfast/ca.crl
 #peer-crl-file: /etc/holdfast/ca.crl
 
-# Maximum size of the store. By default, and at most, it is what the smallest member can
-# hold: about a fifth of its memory. Use the same value on all members.
+# Maximum size of the store. By default, and at most, it is what a majority of the voters can
+# hold: about a fifth of their memory. Use the same value on all members.
 #quota-backend-bytes: 2GiB
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.

@@ -37,7 +37,8 @@ func someCommands() []Command {
 		&RemoveMember{ID: 77},
 		&SetClusterVersion{Version: "3.4.0"},
 		&PublishSettings{
-			ID: 1, CapacityBytes: 1 << 30, QuotaBytes: 1 << 20, HistoryEvents: 10, Retention: Retention{Time: 5, Revisions: 6},
+			ID: 1, Capacity: Capacity{Memory: 1 << 30, Disk: 1 << 31}, QuotaBytes: 1 << 20,
+			HistoryEvents: 10, Retention: Retention{Time: 5, Revisions: 6},
 			DeadServerAfter: 7, SnapshotInterval: 8, SnapshotRetain: 9,
 		},
 		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},

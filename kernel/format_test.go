@@ -168,7 +168,7 @@ func formatSnapshot(t *testing.T) string {
 	l.session = exampleSession
 	l.elapsed = 300
 	l.must(&AddMember{Member: exampleMember})
-	l.must(&PublishSettings{ID: exampleMember.ID, CapacityBytes: 2048, QuotaBytes: 1024, HistoryEvents: 1})
+	l.must(&PublishSettings{ID: exampleMember.ID, Capacity: Capacity{Memory: 2048, Disk: 4096}, QuotaBytes: 1024, HistoryEvents: 1})
 	l.must(set("/d/k", "v"))
 	records := []field{
 		{name: "record of 43 bytes: S, applied log index 4, store index 2", bytes: "\x2bS\x04\x02"},
@@ -185,8 +185,8 @@ func formatSnapshot(t *testing.T) string {
 		{name: "record of 29 bytes: M, id", bytes: "\x1dM\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{name: "UID 1, name n1", bytes: "\x01\x02n1"},
 		{name: "one peer URL, no client URLs", bytes: "\x01\x0dhttp://a:2380\x00"},
-		{name: "record of 19 bytes: C, id", bytes: "\x13C\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
-		{name: "capacity 2,048, quota 1,024, 1 event", bytes: "\x80\x10\x80\x08\x01"},
+		{name: "record of 21 bytes: C, id", bytes: "\x15C\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
+		{name: "capacities 2,048 and 4,096, quota 1,024, 1 event", bytes: "\x80\x10\x80\x20\x80\x08\x01"},
 		{name: "default retention, no removal, no schedule", bytes: "\x00\x00\x00\x00\x00"},
 		{name: "record of 8 bytes: N, directory, /d, no value, created 2, modified 2", bytes: "\x08N\x01\x02/d\x00\x02\x02"},
 		{name: "record of 11 bytes: N, no flags, /d/k, value v, created 2, modified 2", bytes: "\x0bN\x00\x04/d/k\x01v\x02\x02"},

@@ -3,6 +3,7 @@ package kernel
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"holdfast/kernel/lease"
 	"holdfast/kernel/tree"
@@ -18,21 +19,30 @@ const (
 	// MinQuotaBytes and MaxQuotaBytes are the bounds of the quota.
 	MinQuotaBytes = 1 << 10
 	MaxQuotaBytes = 1 << 40
-	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
+	// The event history is limited to [Usage.Budget] divided by historyDivisor, or to MinHistoryBytes if that is more.
 	// The v3 history has a reserve of the same form; see Retention.
 	historyDivisor      = 8
 	v3HistoryDivisor    = 8
 	MinHistoryBytes     = 2 << 20
 	minV3HistoryReserve = 2 << 20
-	// The leases of a user who cannot fill the quota with keys are limited to the quota divided by leaseDivisor.
+	// The leases of a user who cannot fill the quota with keys are limited to the budget divided by leaseDivisor.
 	leaseDivisor = 32
 )
 
 func isQuota(bytes int64) bool { return MinQuotaBytes <= bytes && bytes <= MaxQuotaBytes }
 
-// Usage is the size of the store and its quota, in bytes. Quota is 0, meaning unlimited, until the cluster is
-// initialized.
-type Usage struct{ Size, Quota int64 }
+// Capacity is the largest quota, in bytes, for which a member has enough of each resource.
+type Capacity struct{ Memory, Disk int64 }
+
+// Bytes returns the largest quota for which the member has enough of both resources.
+func (c Capacity) Bytes() int64 { return min(c.Memory, c.Disk) }
+
+// Usage is the size of the store and its limits, in bytes. Quota and Capacity are as in [Settings].
+type Usage struct{ Size, Quota, Capacity int64 }
+
+// Budget returns the lesser of the quota and the capacity, or 0 if neither is known. All limits except that of the keys
+// are derived from it, so that a generous quota alone cannot exhaust a majority of the voters.
+func (u Usage) Budget() int64 { return min(u.Quota, cmp.Or(u.Capacity, u.Quota)) }
 
 // Check returns an error with CodeQuotaExceeded if growing by this many bytes would exceed the quota. A change that
 // does not grow the store is always allowed.
@@ -47,62 +57,23 @@ func (u Usage) Check(growth int64) *Error {
 	}
 }
 
-// nextCapacity returns the new Settings.CapacityBytes. At least one member must have published its settings.
-//
-// A member that is too small for what is already stored does not lower the capacity, which would make the others discard
-// history or reject writes. It only keeps the capacity from rising, until the store has shrunk enough. If most voters are too small, however, the
-// cluster depends on them: it then gives up history, and the keys must not grow.
-func (s *State) nextCapacity() int64 {
-	current := cmp.Or(s.settings.CapacityBytes, MaxQuotaBytes)
-	size := s.Usage().Size
-	history := s.v3.Keys.History()
-	next := int64(MaxQuotaBytes)
-	for i := range s.cluster.settings {
-		capacity := s.cluster.settings[i].CapacityBytes
-		fits := size <= capacity && history.Size() <= Usage{Size: size, Quota: capacity}.V3HistoryLimit()
-		switch {
-		case capacity >= current || fits: // one large revision can exceed the limit, but must not lift it
-			next = min(next, capacity)
-		case s.cluster.mostVotersHaveAtMost(capacity):
-			next = min(next, max(capacity, size))
-		case current > size: // unless the keys could not grow at all, which only a majority may cause
-			next = min(next, current)
+// quotaOfVoters returns what a majority of the voters can hold, and the largest of their quota flags. Voters count once
+// they have published their settings, whether or not they are running. Both results are 0 until one has.
+func (t *memberTable) quotaOfVoters() (capacity, flag int64) {
+	capacities := make([]int64, 0, MaxMembers)
+	for i := range t.members {
+		settings, published := findSettings(t.settings, t.members[i].ID)
+		if published && !t.members[i].Learner {
+			capacities = append(capacities, settings.Capacity.Bytes())
+			flag = max(flag, settings.QuotaBytes)
 		}
 	}
-	return next
-}
-
-// mostVotersHaveAtMost reports whether more than half of the voters that have published their settings have at most the
-// given capacity.
-func (t *memberTable) mostVotersHaveAtMost(capacity int64) bool {
-	voters, small := 0, 0
-	for _, m := range t.members {
-		settings, published := findSettings(t.settings, m.ID)
-		if m.Learner || !published {
-			continue
-		}
-		voters++
-		if settings.CapacityBytes <= capacity {
-			small++
-		}
+	if len(capacities) == 0 {
+		return 0, 0
 	}
-	return 2*small > voters
-}
-
-// QuotaLimitedBy returns the member whose capacity determines the quota, or false if the configured quota is lower.
-func (v *View) QuotaLimitedBy() (_ Member, ok bool) {
-	var limiting MemberSettings
-	for _, m := range v.MemberSettings {
-		if limiting.CapacityBytes < m.CapacityBytes && m.CapacityBytes <= v.Usage.Quota {
-			limiting = m
-		}
-	}
-	table := memberTable{members: v.Members}
-	i, ok := table.find(limiting.ID)
-	if !ok || v.Usage.Quota < v.Settings.CapacityBytes {
-		return Member{}, false
-	}
-	return v.Members[i], true
+	slices.Sort(capacities)
+	majority := len(capacities)/2 + 1
+	return capacities[len(capacities)-majority], flag
 }
 
 // mayOwnAnotherLease reports whether the proposer of a grant is within its limit of leases. Any user may grant leases,
@@ -110,7 +81,7 @@ func (v *View) QuotaLimitedBy() (_ Member, ok bool) {
 // in etcd: the user could fill the quota with keys anyway.
 func (s *State) mayOwnAnotherLease(g *GrantLease) bool {
 	owned := int64(s.v3.Leases.Owned(g.Owner))
-	limitBytes := cmp.Or(s.settings.QuotaBytes, DefaultQuotaBytes) / leaseDivisor
+	limitBytes := cmp.Or(s.Usage().Budget(), DefaultQuotaBytes) / leaseDivisor
 	return owned*lease.SizeBytes < limitBytes || s.access.V3Scope(g.Roles).Write.HasRange()
 }
 

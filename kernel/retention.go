@@ -12,7 +12,7 @@ import (
 // neither field. The zero value keeps DefaultRetention, and older revisions too while the history is within its
 // reserve and within 256 MiB.
 //
-// The history may use its reserve, which is an eighth of the quota, and the part of the quota that the store leaves
+// The history may use its reserve, which is an eighth of [Usage.Budget], and the part of the budget that the store leaves
 // free. Beyond that, it is compacted early, regardless of the retention.
 type Retention struct {
 	// Time is how long a revision remains readable after a later one was created.
@@ -37,14 +37,14 @@ func (r Retention) valid() bool {
 	return r.Time >= 0 && r.Time <= clustertime.Max && r.Revisions >= 0
 }
 
-// v3HistoryReserve returns the size that the v3 history may have even if the store has reached a quota.
-func v3HistoryReserve(quota int64) int64 {
-	return max(cmp.Or(quota, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
+// v3HistoryReserve returns the size that the v3 history may have even if the store has used up its budget.
+func v3HistoryReserve(budget int64) int64 {
+	return max(cmp.Or(budget, DefaultQuotaBytes)/v3HistoryDivisor, minV3HistoryReserve)
 }
 
 // V3HistoryLimit returns the size in bytes beyond which the v3 history is compacted early.
 func (u Usage) V3HistoryLimit() int64 {
-	return v3HistoryReserve(u.Quota) + max(u.Quota-u.Size, 0)
+	return v3HistoryReserve(u.Budget()) + max(u.Budget()-u.Size, 0)
 }
 
 // oldestRetained returns the oldest revision that the retention of any member covers at a cluster time.
@@ -60,7 +60,7 @@ func (s *State) oldestRetained(history *mvcc.History, now clustertime.Time) int6
 		oldest = min(oldest, history.RevisionAt(int64(now-m.Retention.Time)), history.Revision-m.Retention.Revisions)
 	}
 	if keepsDefault {
-		extraBytes := v3HistoryReserve(min(s.settings.QuotaBytes, DefaultQuotaBytes))
+		extraBytes := v3HistoryReserve(min(s.Usage().Budget(), DefaultQuotaBytes))
 		oldest = min(oldest, history.RevisionAt(int64(now-DefaultRetention)), history.OldestWithin(extraBytes))
 	}
 	return oldest

@@ -16,10 +16,9 @@ import (
 type MemberSettings struct {
 	// ID is the member ID.
 	ID uint64
-	// CapacityBytes is the largest quota for which the member has enough memory and disk space, from MinQuotaBytes to
-	// MaxQuotaBytes. See Settings.CapacityBytes.
-	CapacityBytes int64
-	// QuotaBytes is an upper bound for the quota, in the same range.
+	// Capacity is what the member can hold. Both fields are from MinQuotaBytes to MaxQuotaBytes.
+	Capacity Capacity
+	// QuotaBytes is the member's quota flag, in the same range.
 	QuotaBytes int64
 	// HistoryEvents is the length of the v2 event history, from MinHistoryEvents to MaxHistoryEvents.
 	HistoryEvents int
@@ -40,13 +39,12 @@ type MemberSettings struct {
 type Settings struct {
 	// HistoryEvents is the length of the v2 event history.
 	HistoryEvents int
-	// CapacityBytes is the capacity of the smallest member, not counting members that are too small for what was already
-	// stored. It is 0 until a member has published its settings.
+	// CapacityBytes is what a majority of the voters can hold. It is 0 until a voter has published its settings.
 	CapacityBytes int64
-	// QuotaOverride is the value of the last [SetQuota], or 0. It replaces the members' QuotaBytes.
+	// QuotaOverride is the value of the last [SetQuota], or 0.
 	QuotaOverride int64
-	// QuotaBytes limits Usage.Size: the configured quota, or CapacityBytes if that is less. It is 0, meaning unlimited,
-	// if neither is known.
+	// QuotaBytes limits Usage.Size. It is QuotaOverride if that is set, and otherwise CapacityBytes, up to the largest
+	// quota flag of the voters. It is 0, meaning unlimited, if neither is known.
 	QuotaBytes int64
 }
 
@@ -59,8 +57,9 @@ const (
 // historyLimits returns the limits of the event history. Its size is unlimited if there is no quota.
 func (s Settings) historyLimits() tree.HistoryLimits {
 	limits := tree.HistoryLimits{Events: s.HistoryEvents}
-	if s.QuotaBytes != 0 {
-		limits.Bytes = max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
+	usage := Usage{Quota: s.QuotaBytes, Capacity: s.CapacityBytes}
+	if budget := usage.Budget(); budget != 0 {
+		limits.Bytes = max(budget/historyDivisor, MinHistoryBytes)
 	}
 	return limits
 }
@@ -68,18 +67,15 @@ func (s Settings) historyLimits() tree.HistoryLimits {
 // updateSettings runs at the end of each entry, and derives the cluster's settings from those of the members.
 func (s *State) updateSettings() {
 	next := s.settings
-	quota := next.QuotaOverride
+	capacity, flag := s.cluster.quotaOfVoters()
+	next.CapacityBytes = capacity
+	next.QuotaBytes = cmp.Or(next.QuotaOverride, min(capacity, flag))
 	if published := s.cluster.settings; len(published) > 0 {
-		next.CapacityBytes = s.nextCapacity()
 		next.HistoryEvents = 0
-		var largestQuota int64
 		for i := range published {
 			next.HistoryEvents = max(next.HistoryEvents, published[i].HistoryEvents)
-			largestQuota = max(largestQuota, published[i].QuotaBytes)
 		}
-		quota = min(cmp.Or(quota, largestQuota), next.CapacityBytes)
 	}
-	next.QuotaBytes = quota
 	if next != s.settings {
 		s.settings = next
 		s.history.SetLimits(next.historyLimits())
@@ -93,7 +89,8 @@ func (*PublishSettings) opcode() opcode { return opPublishSettings }
 
 func (p *PublishSettings) fields(c *codec) {
 	c.fixed(&p.ID)
-	number(c, &p.CapacityBytes)
+	number(c, &p.Capacity.Memory)
+	number(c, &p.Capacity.Disk)
 	number(c, &p.QuotaBytes)
 	number(c, &p.HistoryEvents)
 	number(c, &p.Retention.Time)
@@ -101,7 +98,7 @@ func (p *PublishSettings) fields(c *codec) {
 	number(c, &p.DeadServerAfter)
 	number(c, &p.SnapshotInterval)
 	number(c, &p.SnapshotRetain)
-	c.require(isQuota(p.CapacityBytes) && isQuota(p.QuotaBytes), "capacity or quota out of range")
+	c.require(isQuota(p.Capacity.Memory) && isQuota(p.Capacity.Disk) && isQuota(p.QuotaBytes), "capacity or quota out of range")
 	c.require(MinHistoryEvents <= p.HistoryEvents && p.HistoryEvents <= MaxHistoryEvents, "length of the event history out of range")
 	c.require(p.Retention.valid(), "retention out of range")
 	c.require(p.DeadServerAfter >= 0 && p.SnapshotInterval >= 0 && p.SnapshotRetain >= 0, "negative setting")
@@ -111,15 +108,8 @@ func (p *PublishSettings) apply(s *State) Result {
 	if _, isMember := s.cluster.find(p.ID); !isMember {
 		return Result{Err: memberNotFound(p.ID)}
 	}
-	previous, restarted := findSettings(s.cluster.settings, p.ID)
 	settings := MemberSettings(*p)
 	s.cluster.settings = sorted.Upsert(s.cluster.settings, settings, settings, compareSettings)
-
-	// Users of etcd get more space by raising the flag, so that must work after a SetQuota too.
-	withinOverride := func(m MemberSettings) bool { return m.QuotaBytes <= s.settings.QuotaOverride }
-	if restarted && p.QuotaBytes > previous.QuotaBytes && !slices.ContainsFunc(s.cluster.settings, withinOverride) {
-		s.settings.QuotaOverride = 0
-	}
 	return Result{}
 }
 
@@ -134,9 +124,8 @@ func findSettings(list []MemberSettings, id uint64) (MemberSettings, bool) {
 	return list[i], true
 }
 
-// SetQuota sets Settings.QuotaOverride, until a member raises its QuotaBytes and those of all members exceed it.
-// The command fails with
-// CodeInvalidField unless Bytes is 0, or between MinQuotaBytes and MaxQuotaBytes.
+// SetQuota sets Settings.QuotaOverride, which nothing else changes. It fails with CodeInvalidField unless Bytes is 0, or
+// between MinQuotaBytes and MaxQuotaBytes.
 type SetQuota struct {
 	Authorization
 	Bytes int64

@@ -1,15 +1,17 @@
 package kernel
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"holdfast/kernel/clustertime"
-	"holdfast/kernel/mvcc"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
 const mib = 1 << 20
@@ -19,7 +21,7 @@ func (l *leader) publish(settings MemberSettings) {
 	if _, exists := l.s.Member(settings.ID); !exists {
 		l.must(&AddMember{Member: Member{ID: settings.ID}})
 	}
-	for _, size := range []*int64{&settings.CapacityBytes, &settings.QuotaBytes} {
+	for _, size := range []*int64{&settings.Capacity.Memory, &settings.Capacity.Disk, &settings.QuotaBytes} {
 		if *size == 0 {
 			*size = MaxQuotaBytes
 		}
@@ -38,7 +40,7 @@ func (l *leader) publish(settings MemberSettings) {
 // publishCapacities publishes the capacities of the members with the IDs from 1, in MiB.
 func (l *leader) publishCapacities(capacities ...int64) {
 	for i, capacity := range capacities {
-		l.publish(MemberSettings{ID: uint64(i + 1), CapacityBytes: capacity * mib})
+		l.publish(MemberSettings{ID: uint64(i + 1), Capacity: Capacity{Memory: capacity * mib}})
 	}
 }
 
@@ -53,93 +55,123 @@ func (l *leader) writeMiBs(count int, overwrite bool) {
 	}
 }
 
-func (l *leader) limitedBy() uint64 {
-	limiting, _ := l.s.View().QuotaLimitedBy()
-	return limiting.ID
-}
-
-func TestQuotaFollowsSmallestMember(t *testing.T) {
-	l := newLeader(t)
-	l.publishCapacities(64, 32, 48)
-	assert.EqualValues(t, 32*mib, l.s.Usage().Quota)
-	assert.EqualValues(t, 2, l.limitedBy())
-
-	l.publishCapacities(64, 128, 48)
-	assert.EqualValues(t, 48*mib, l.s.Usage().Quota, "it grows with the members")
-
-	l.must(&AddMember{Member: Member{ID: 4, Learner: true}})
-	assert.EqualValues(t, 48*mib, l.s.Usage().Quota, "a member that has not started")
-	l.publish(MemberSettings{ID: 4, CapacityBytes: 8 * mib})
-	assert.EqualValues(t, 8*mib, l.s.Usage().Quota, "a learner")
-
-	l.must(&SetQuota{Bytes: 100 * mib})
-	assert.EqualValues(t, 8*mib, l.s.Usage().Quota, "a configured quota is only an upper bound")
-	l.writeMiBs(20, true /* overwrite */)
-	assert.LessOrEqual(t, l.s.Usage().Size+l.s.Sizes().V3HistoryBytes, int64(8*mib+minV3HistoryReserve))
-
-	l.must(&RemoveMember{ID: 4})
-	assert.EqualValues(t, 48*mib, l.s.Usage().Quota)
-	late := &PublishSettings{ID: 4, CapacityBytes: mib, QuotaBytes: mib, HistoryEvents: 1}
-	assert.Equal(t, CodeKeyNotFound, l.do(late).Err.Code)
-
-	l.must(&SetQuota{Bytes: 16 * mib})
-	assert.EqualValues(t, 16*mib, l.s.Usage().Quota)
-	assert.Zero(t, l.limitedBy())
-}
-
-func TestMemberThatIsTooSmallDoesNotLimitOthers(t *testing.T) {
-	for name, overwrite := range map[string]bool{"for the keys": false, "for the history": true} {
-		t.Run(name, func(t *testing.T) {
-			l := newLeader(t)
-			l.publishCapacities(64, 64, 64)
-			l.writeMiBs(10, overwrite)
-			l.publishCapacities(4)
-			l.v3(put("new", "value", 0))
-			assert.EqualValues(t, 64*mib, l.s.Usage().Quota)
-			assert.Zero(t, l.s.Sizes().Compacted)
-
-			l.publishCapacities(4, 128, 128)
-			assert.EqualValues(t, 64*mib, l.s.Usage().Quota, "it keeps the quota from rising")
-
-			// It counts again as soon as the store fits.
-			l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.All}}, put("new", "value", 0))
-			l.batch(&Compact{Revision: l.s.v3.Keys.Revision()})
-			l.batch(&Expire{})
-			assert.EqualValues(t, 4*mib, l.s.Usage().Quota)
-		})
+func TestQuotaIsWhatMajorityCanHold(t *testing.T) {
+	for _, row := range []struct {
+		capacities []int64
+		want       int64
+	}{
+		{capacities: []int64{64}, want: 64},
+		{capacities: []int64{64, 8}, want: 8},
+		{capacities: []int64{64, 8, 32}, want: 32},
+		{capacities: []int64{64, 8, 32, 16}, want: 16},
+		{capacities: []int64{64, 8, 32, 16, 48}, want: 32},
+	} {
+		l := newLeader(t)
+		l.publishCapacities(row.capacities...)
+		assert.Equal(t, row.want*mib, l.s.Usage().Quota, row.capacities)
 	}
 }
 
-func TestStoreStopsGrowingIfMostVotersAreTooSmall(t *testing.T) {
+// quotaModel holds everything that the quota may depend on.
+type quotaModel struct {
+	override int64
+	learners map[uint64]bool // has an entry for each member
+	reports  map[uint64]MemberSettings
+}
+
+// maxModelQuota is the largest size that the property test draws. All sizes are multiples of MinQuotaBytes.
+const maxModelQuota = 8 * MinQuotaBytes
+
+// quota tries every size.
+func (m *quotaModel) quota() int64 {
+	for size := int64(maxModelQuota); size > 0 && m.override == 0; size -= MinQuotaBytes {
+		var voters, holders int
+		var allowed bool
+		for id, report := range m.reports {
+			if m.learners[id] {
+				continue
+			}
+			voters++
+			allowed = allowed || size <= report.QuotaBytes
+			if size <= report.Capacity.Memory && size <= report.Capacity.Disk {
+				holders++
+			}
+		}
+		if allowed && 2*holders > voters {
+			return size
+		}
+	}
+	return m.override
+}
+
+// The quota does not depend on the store's size, on earlier reports and members, or on the order of the reports.
+func TestQuotaDependsOnlyOnOperatorAndCurrentVoters(t *testing.T) {
+	sizes := rapid.Map(rapid.Int64Range(1, maxModelQuota/MinQuotaBytes), func(n int64) int64 { return n * MinQuotaBytes })
+	rapid.Check(t, func(rt *rapid.T) {
+		l := newLeader(t)
+		model := quotaModel{learners: map[uint64]bool{}, reports: map[uint64]MemberSettings{}}
+		for range 60 {
+			id := rapid.Uint64Range(1, 7).Draw(rt, "member")
+			switch rapid.SampledFrom([]string{"report", "add", "write", "promote", "remove", "set"}).Draw(rt, "action") {
+			case "report":
+				report := MemberSettings{
+					ID:            id,
+					Capacity:      Capacity{Memory: sizes.Draw(rt, "memory"), Disk: sizes.Draw(rt, "disk")},
+					QuotaBytes:    sizes.Draw(rt, "flag"),
+					HistoryEvents: DefaultHistoryEvents,
+				}
+				_, isMember := model.learners[id]
+				require.Equal(rt, isMember, l.do(new(PublishSettings(report))).Err == nil)
+				if isMember {
+					model.reports[id] = report
+				}
+			case "add":
+				learner := rapid.Bool().Draw(rt, "learner")
+				if l.do(&AddMember{Member: Member{ID: id, Learner: learner}}).Err == nil {
+					model.learners[id] = learner
+				}
+			case "write":
+				l.batch(put(strconv.FormatUint(id, 10), strings.Repeat("v", int(sizes.Draw(rt, "value"))/2), 0))
+			case "promote":
+				if l.do(&PromoteMember{ID: id}).Err == nil {
+					model.learners[id] = false
+				}
+			case "remove":
+				if l.do(&RemoveMember{ID: id}).Err == nil {
+					delete(model.learners, id)
+					delete(model.reports, id)
+				}
+			case "set":
+				model.override = rapid.OneOf(rapid.Just[int64](0), sizes).Draw(rt, "override")
+				l.must(&SetQuota{Bytes: model.override})
+			}
+			require.Equal(rt, model.quota(), l.s.Usage().Quota)
+		}
+
+		empty := newLeader(t)
+		empty.must(&SetQuota{Bytes: model.override})
+		for _, id := range rapid.Permutation(slices.Sorted(maps.Keys(model.reports))).Draw(rt, "order") {
+			if !model.learners[id] {
+				empty.publish(model.reports[id])
+			}
+		}
+		require.Equal(rt, l.s.Settings(), empty.s.Settings())
+	})
+}
+
+func TestOnlyKeysMayExceedCapacity(t *testing.T) {
 	l := newLeader(t)
-	l.publishCapacities(64, 64, 64)
-	l.writeMiBs(6, true /* overwrite */)
+	l.publishCapacities(2, 4, 64)
+	limits := l.s.Sizes()
+	l.must(&SetQuota{Bytes: 1024 * mib})
+	assert.Equal(t, limits.HistoryBytesLimit, l.s.Sizes().HistoryBytesLimit)
+	assert.Equal(t, limits.V3HistoryBytesLimit, l.s.Sizes().V3HistoryBytesLimit)
+
+	l.writeMiBs(10, true /* overwrite */)
+	assert.LessOrEqual(t, l.s.Usage().Size+l.s.Sizes().V3HistoryBytes, int64(4*mib+minV3HistoryReserve))
 	l.writeMiBs(6, false /* overwrite */)
-	for _, id := range []uint64{4, 5, 6} {
-		l.must(&AddMember{Member: Member{ID: id, Learner: true}})
-		l.publish(MemberSettings{ID: id, CapacityBytes: 2 * mib})
-	}
-	l.publishCapacities(2)
-	require.EqualValues(t, 64*mib, l.s.Usage().Quota, "learners do not count")
-
-	l.publishCapacities(2, 4)
-	usage := l.s.Usage()
-	assert.Equal(t, usage.Size, usage.Quota)
+	assert.Greater(t, l.s.Usage().Size, int64(7*mib))
 	assert.LessOrEqual(t, l.s.Sizes().V3HistoryBytes, int64(minV3HistoryReserve))
-	assert.EqualValues(t, 2, l.limitedBy())
-
-	l.publishCapacities(2, 32)
-	assert.EqualValues(t, 32*mib, l.s.Usage().Quota)
-}
-
-// The last revision stays in the history even if it exceeds the limit.
-func TestLargeRevisionDoesNotLiftCapacity(t *testing.T) {
-	l := newLeader(t)
-	l.publishCapacities(4, 64, 64)
-	for _, letter := range []string{"a", "b", "c"} {
-		l.v3(put("k", strings.Repeat(letter, 4*mib-1024), 0))
-		assert.EqualValues(t, 4*mib, l.s.Usage().Quota)
-	}
 }
 
 func TestDisagreementChoosesSafeSide(t *testing.T) {
@@ -173,38 +205,17 @@ func TestDisagreementChoosesSafeSide(t *testing.T) {
 	}
 }
 
-func TestSetQuotaLastsUntilFlagIsRaisedAboveIt(t *testing.T) {
-	l := newLeader(t)
-	l.publish(MemberSettings{ID: 1, QuotaBytes: 8 * mib})
-	for _, step := range []struct {
-		name           string
-		set            int64
-		id             uint64
-		flag, expected int64
-	}{
-		{name: "a restart with the same flag", set: 4, id: 1, flag: 8, expected: 4},
-		{name: "a new member", set: 4, id: 2, flag: 8, expected: 4},
-		{name: "a flag below the override", set: 32, id: 1, flag: 16, expected: 32},
-		{name: "one flag above the override", set: 32, id: 1, flag: 64, expected: 32},
-		{name: "all flags above the override", set: 32, id: 2, flag: 64, expected: 64},
-		{name: "no override", set: 0, id: 1, flag: 2, expected: 64},
-	} {
-		l.must(&SetQuota{Bytes: step.set * mib})
-		l.publish(MemberSettings{ID: step.id, QuotaBytes: step.flag * mib})
-		assert.Equal(t, step.expected*mib, l.s.Usage().Quota, step.name)
-	}
-}
-
 func TestInvalidSettingsCannotBeEncoded(t *testing.T) {
 	for _, spoil := range []func(*PublishSettings){
-		func(p *PublishSettings) { p.CapacityBytes = 0 },
+		func(p *PublishSettings) { p.Capacity.Memory = 0 },
+		func(p *PublishSettings) { p.Capacity.Disk = 0 },
 		func(p *PublishSettings) { p.QuotaBytes = MaxQuotaBytes + 1 },
 		func(p *PublishSettings) { p.HistoryEvents = 0 },
 		func(p *PublishSettings) { p.HistoryEvents = MaxHistoryEvents + 1 },
 		func(p *PublishSettings) { p.Retention.Revisions = -1 },
 		func(p *PublishSettings) { p.DeadServerAfter = -1 },
 	} {
-		settings := PublishSettings{ID: 1, CapacityBytes: mib, QuotaBytes: mib, HistoryEvents: 1}
+		settings := PublishSettings{ID: 1, Capacity: Capacity{Memory: mib, Disk: mib}, QuotaBytes: mib, HistoryEvents: 1}
 		spoil(&settings)
 		_, err := AppendCommand(nil, &settings)
 		assert.ErrorIs(t, err, ErrMalformed, "%+v", settings)

@@ -12,6 +12,10 @@ type SnapshotInfo struct {
 	// AppliedIndex is the log index of the last entry in the snapshot, and Index is the store index after that entry.
 	AppliedIndex LogIndex
 	Index        tree.Index
+	// Revision is the v3 revision.
+	Revision int64
+	// Size is the number of bytes that count against the quota, and QuotaOverride is as in [Settings].
+	Size, QuotaOverride int64
 	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the
 	// directories and keys that have a TTL.
 	Members, Removed, Secrets, Dirs, Keys, WithTTL, Events RecordCount
@@ -42,6 +46,10 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	}
 	l.info.AppliedIndex = l.s.appliedIndex
 	l.info.Index = l.s.index
+	l.info.Revision = l.v3.Keys.Revision()
+	l.s.updateOtherSize()
+	l.info.Size = l.nodeBytes + l.v3.loadedBytes + l.s.otherSize
+	l.info.QuotaOverride = l.s.settings.QuotaOverride
 	l.info.Credentials = l.s.Credentials()
 	l.info.Access.Count = uint64(len(l.s.access.Users) + len(l.s.access.Roles) + len(l.s.access.Tokens))
 	return l.info, nil

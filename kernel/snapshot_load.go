@@ -33,6 +33,7 @@ type loader struct {
 	tree           tree.Loader // builds the state's tree
 	v3             v3Loader
 	nodes, events  int
+	nodeBytes      int64  // the size of the nodes, as the quota counts it
 	v3Records      int    // including the staged ones
 	pendingNodes   uint64 // staged nodes that are still expected
 	pendingRecords uint64 // staged secret and access records that are still expected
@@ -263,6 +264,7 @@ func (l *loader) loadNode(r *wire.Reader) {
 		r.Fail("indices of a node")
 	}
 	l.nodes++
+	l.nodeBytes += n.Size()
 }
 
 // addNode adds a node to a tree. An inspection only checks it.

@@ -527,3 +527,14 @@ func TestInspectSnapshotCountsContents(t *testing.T) {
 	assert.Greater(t, bytes, uint64(len(snapshot))*2/3)
 	assert.Equal(t, uint64(9), found.Removed.Bytes, "a kind and an id")
 }
+
+func TestInspectSnapshotMeasuresStore(t *testing.T) {
+	l := settled(t)
+	l.must(&SetQuota{Bytes: 64 * mib})
+	l.v3(&GrantLease{ID: 99, TTL: 60}, put("k", "old", 0), put("k", "new value", 99))
+	found, err := InspectSnapshot(bytes.NewReader(snapshotBytes(t, l.s)))
+	require.NoError(t, err)
+	assert.Equal(t, l.s.Usage().Size, found.Size)
+	assert.Equal(t, l.s.Sizes().Revision, found.Revision)
+	assert.EqualValues(t, 64*mib, found.QuotaOverride)
+}

@@ -206,6 +206,8 @@ type v3Loader struct {
 	V3
 	last    byte // the kind of the previous record
 	history *mvcc.HistoryLoader
+	// loadedBytes is the size of the keys and leases as the quota counts it, even if they are not kept.
+	loadedBytes int64
 }
 
 func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
@@ -229,11 +231,13 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 		l.loadRevisions(r)
 	case v3Lease:
 		saved := readLease(r, &l.authors)
+		l.loadedBytes += lease.SizeBytes
 		if r.Err == nil && keep {
 			err = l.Leases.Load(saved)
 		}
 	case v3Key:
 		kv := readKey(r, &l.authors)
+		l.loadedBytes += kv.Size()
 		if r.Err == nil && keep {
 			err = l.addKey(kv)
 		}

@@ -123,7 +123,7 @@ func (s *State) Stats() Stats { return s.stats }
 
 // Usage returns the size of the store and its quota in O(1).
 func (s *State) Usage() Usage {
-	return Usage{Size: s.tree.Size() + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes}
+	return Usage{Size: s.tree.Size() + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes, Capacity: s.settings.CapacityBytes}
 }
 
 // updateOtherSize recomputes otherSize. It must be called after secrets, users, roles or tokens have changed.

@@ -120,7 +120,7 @@ func (m *Member) Access() *access.Access { return m.replica.Access() }
 // Usage returns the size and the quota of the applied state.
 func (m *Member) Usage() kernel.Usage { return m.replica.Usage() }
 
-// SetQuota overrides the quota that the members were started with; see [kernel.SetQuota]. Their capacity still limits it.
+// SetQuota sets the quota, regardless of the members' flags and capacities; see [kernel.SetQuota].
 func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 	return m.propose(ctx, c, &kernel.SetQuota{Bytes: bytes})
 }

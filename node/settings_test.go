@@ -66,20 +66,29 @@ func TestSmallMemberIsReportedAndOthersContinue(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := clustertest.Start(t, clustertest.Config{Members: 3})
 		n1, n2 := c.Nodes[0], c.Nodes[1]
-		for i := range 4 {
+		for i := range 3 {
 			require.NoError(t, putBytes(t, n2, strconv.Itoa(i), 1000))
 		}
-		restartWith(n1, func(cfg *node.Config) { cfg.CapacityBytes = 2048 })
-		require.NoError(t, putBytes(t, n2, "more", 1000))
-		require.Contains(t, new(n2.Health()).Message(), "member n1 is too small")
+		n1.Config.QuotaBytes = kernel.DefaultQuotaBytes // as on the members without a capacity
+		restartWith(n1, func(cfg *node.Config) { cfg.Capacity.Memory = 6 << 10 })
+		report := n2.Health()
+		require.Equal(t, health.Healthy, report.State)
+		require.Contains(t, report.Message(), "member n1 has only enough memory for 6KiB of the quota")
 
-		restartWith(n1, func(cfg *node.Config) { cfg.CapacityBytes = 6000 })
+		require.NoError(t, putBytes(t, n2, "more", 5000))
+		n1.Stop()
+		time.Sleep(time.Second)
+		require.Contains(t, new(n2.Health()).Message(), "member n1 is too small and may crash")
+		n1.Start()
+		n1.WaitReady()
+
+		restartWith(n2, func(cfg *node.Config) { cfg.Capacity.Disk = 7 << 10 })
 		require.Error(t, putBytes(t, n2, "too much", 1000))
-		require.Contains(t, new(n2.Health()).Message(), "more memory or disk space (the smallest is n1)")
+		require.Contains(t, new(n2.Health()).Message(), "increase the memory of member n1 and the disk space of member n2")
 
 		// The first write after a restart already has the new quota.
 		n1.Stop()
-		n1.Config.CapacityBytes = 1 << 20
+		n1.Config.Capacity.Memory = 1 << 20
 		n1.Start()
 		require.NoError(t, putBytes(t, n1, "too much", 1000))
 	})

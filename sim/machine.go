@@ -7,6 +7,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
+	"holdfast/kernel"
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -109,7 +110,10 @@ func (m *machine) environment() (env []string) {
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	overrides := note.Overrides{}
 	if member && p.MinCapacityBytes > 0 {
-		overrides["CapacityBytes"] = d.between(forCapacity, who, 0, p.MinCapacityBytes, 2*p.Knobs.QuotaBytes)
+		overrides["Capacity"] = kernel.Capacity{
+			Memory: d.between(forCapacity, who, 0, p.MinCapacityBytes, 2*p.Knobs.QuotaBytes),
+			Disk:   d.between(forCapacity, who, 1, p.MinCapacityBytes, 8*p.Knobs.QuotaBytes),
+		}
 	}
 	if m.hasWrongFlags() {
 		maps.Copy(overrides, m.wrong.settings)

@@ -122,12 +122,21 @@ groups:
           summary: "{{ $labels.job }} is using {{ $value | humanizePercentage }} of its storage quota."
           runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
 
+      # Every member reports on all members, so the alert continues after the small member has crashed.
+      - alert: HoldfastMemberTooSmall
+        expr: max by (job, namespace, peer, resource) (holdfast_member_too_small) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.peer }} of {{ $labels.job }} may crash; restart it with more {{ $labels.resource }}."
+          runbook: docs/guides/troubleshooting.md#holdfastmembertoosmall
+
       - alert: HoldfastHistoryCompactedEarly
         expr: max by (job, namespace) (increase(holdfast_v3_early_compactions_total[5m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} has too little free quota to keep its v3 history for the retention period."
+          summary: "{{ $labels.job }} has too little space to keep its v3 history for the retention period."
           runbook: docs/guides/troubleshooting.md#holdfasthistorycompactedearly
 
       # The grace period is one interval or one hour, whichever is shorter, as in "holdfast status".

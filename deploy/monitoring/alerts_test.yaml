@@ -171,6 +171,21 @@ tests:
               summary: holdfast is using 96% of its storage quota.
               runbook: docs/guides/troubleshooting.md#holdfastquotanearlyfull
 
+  - name: the store outgrows a member, which then crashes
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_too_small{job="holdfast", instance="n1", peer="n3", resource="memory"}', values: 0x9 1x20}
+      - {series: 'holdfast_member_too_small{job="holdfast", instance="n3", peer="n3", resource="memory"}', values: 0x9 1 stale}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastMemberTooSmall}
+      - eval_time: 20m
+        alertname: HoldfastMemberTooSmall
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, peer: n3, resource: memory}
+            exp_annotations:
+              summary: Member n3 of holdfast may crash; restart it with more memory.
+              runbook: docs/guides/troubleshooting.md#holdfastmembertoosmall
+
   - name: the history is compacted early during a burst of writes
     interval: 1m
     input_series:
@@ -182,7 +197,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast}
             exp_annotations:
-              summary: holdfast has too little free quota to keep its v3 history for the retention period.
+              summary: holdfast has too little space to keep its v3 history for the retention period.
               runbook: docs/guides/troubleshooting.md#holdfasthistorycompactedearly
       - {eval_time: 20m, alertname: HoldfastHistoryCompactedEarly}
 

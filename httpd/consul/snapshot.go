@@ -14,6 +14,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/archive"
+	"holdfast/node/health"
 )
 
 // serveSnapshot serves /v1/snapshot. A GET downloads the whole state as an archive, and a PUT restores one.
@@ -99,13 +100,14 @@ func restoreSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; try again later", err))
 		return
 	}
+	member := r.Member // r is reused before the upload ends
 	r.Receive(ctx, upload, func(body io.Reader) (int, string) {
-		return restoreStatus(upload.Run(context.Background(), body))
+		return restoreStatus(member, upload.Run(context.Background(), body))
 	})
 }
 
 // restoreStatus maps the result of a restore to a status and a body.
-func restoreStatus(err error) (status int, text string) {
+func restoreStatus(member *node.Member, err error) (status int, text string) {
 	const unchanged = "nothing was changed"
 	rejected, isRejected := errors.AsType[*kernel.Error](err)
 	outcome := node.OutcomeOf(err)
@@ -126,8 +128,8 @@ func restoreStatus(err error) (status int, text string) {
 	case errors.Is(err, node.ErrNoSpace):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
-		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota (see holdfast quota get)",
-			rejected.Cause, unchanged)
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; %s",
+			rejected.Cause, unchanged, health.QuotaAdvice(member.Applied()))
 	case isRejected && rejected.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)
 	case isRejected:

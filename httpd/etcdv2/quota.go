@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/tree"
+	"holdfast/node/health"
 )
 
 const (
@@ -23,6 +24,8 @@ const (
 	DefaultUsageEntries = 20
 	// MaxUsageEntries is the maximum of the limit parameter.
 	MaxUsageEntries = 1000
+	// ForceQuotaAdvice ends the message that rejects a quota above the capacity.
+	ForceQuotaAdvice = "; to set this quota anyway, add force=true"
 )
 
 // Quota is the response of /v2/quota.
@@ -31,14 +34,23 @@ type Quota struct {
 	QuotaBytes int64 `json:"quota_bytes"`
 	// V3HistoryBytes is the size of the v3 history, which may use the free part of the quota.
 	V3HistoryBytes int64 `json:"v3_history_bytes,omitempty"`
-	// LimitedBy is the name of the member whose capacity determines the quota, if the configured quota is not lower.
-	LimitedBy string `json:"limited_by,omitempty"`
+	// CapacityBytes is what a majority of the voters can hold.
+	CapacityBytes int64 `json:"capacity_bytes"`
+	// Source describes what determines the quota, and Advice how to raise it. Both are text for the operator.
+	Source string `json:"source"`
+	Advice string `json:"advice"`
 }
 
 func quotaOf(view *kernel.View) Quota {
-	limiting, _ := view.QuotaLimitedBy()
 	history := view.V3.Keys.History()
-	return Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota, V3HistoryBytes: history.Size(), LimitedBy: limiting.Name}
+	return Quota{
+		SizeBytes:      view.Usage.Size,
+		QuotaBytes:     view.Usage.Quota,
+		V3HistoryBytes: history.Size(),
+		CapacityBytes:  view.Usage.Capacity,
+		Source:         health.QuotaSource(view),
+		Advice:         health.QuotaAdvice(view),
+	}
 }
 
 // UsageEntry is the total size and count of a set of keys and directories, including hidden nodes and descendants.
@@ -77,7 +89,8 @@ type LeaseUsage struct {
 	Count int    `json:"count"`
 }
 
-// serveQuota serves /v2/quota. A PUT sets the quota from the "bytes" parameter.
+// serveQuota serves /v2/quota. A PUT sets the quota from the "bytes" parameter. A quota that a majority of the voters
+// cannot hold is rejected with status 409, unless the "force" parameter is true.
 func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET", "PUT") {
 		return
@@ -100,14 +113,24 @@ func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 // setQuota changes the quota, or responds with an error and returns false.
 func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
-	text := ctx.QueryArgs().Peek("bytes")
-	if text == nil {
-		text = ctx.PostArgs().Peek("bytes")
-	}
-	bytes, err := strconv.ParseInt(string(text), 10, 64)
+	bytes, err := strconv.ParseInt(quotaParameter(ctx, "bytes"), 10, 64)
 	if err != nil || bytes != 0 && bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
 		sendMessage(ctx, fasthttp.StatusBadRequest,
 			fmt.Sprintf(`"bytes" must be a number from %d to %d, or 0 for the default`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
+		return false
+	}
+	force, err := strconv.ParseBool(cmp.Or(quotaParameter(ctx, "force"), "false"))
+	if err != nil {
+		sendMessage(ctx, fasthttp.StatusBadRequest, `"force" must be true or false`)
+		return false
+	}
+	view, err := r.Member.Linearizable(context.Background())
+	if err != nil {
+		sendManagementError(ctx, r, err)
+		return false
+	}
+	if risk := health.QuotaRisk(view.View, bytes); risk != "" && !force {
+		sendMessage(ctx, fasthttp.StatusConflict, risk+ForceQuotaAdvice)
 		return false
 	}
 	if err := r.Member.SetQuota(context.Background(), r.Caller(), bytes); err != nil {
@@ -115,6 +138,11 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 		return false
 	}
 	return true
+}
+
+// quotaParameter returns a parameter from the query or the form, or "".
+func quotaParameter(ctx *fasthttp.RequestCtx, name string) string {
+	return cmp.Or(string(ctx.QueryArgs().Peek(name)), string(ctx.PostArgs().Peek(name)))
 }
 
 // serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage, and for

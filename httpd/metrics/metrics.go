@@ -56,6 +56,7 @@ func readScrape(n *node.Node, server *httpd.Server, sources Sources) scrape {
 		memberMetrics := member.Metrics()
 		s.member = &memberMetrics
 		s.isLearner = member.IsLearner()
+		s.shortages = health.Shortages(member.Applied())
 	}
 	return s
 }
@@ -66,6 +67,7 @@ type scrape struct {
 	health            health.Report
 	member            *node.Metrics // nil if the node is not a member
 	isLearner         bool
+	shortages         []health.Shortage
 	version, revision string
 	v3Limits          mvcc.Limits
 	sources           Sources

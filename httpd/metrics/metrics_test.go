@@ -15,6 +15,7 @@ import (
 	"holdfast/httpd/ops"
 	"holdfast/internal/bubble"
 	"holdfast/node"
+	"holdfast/node/health"
 	"holdfast/transport/transporttest"
 	"holdfast/wal/durable"
 
@@ -305,6 +306,7 @@ func FuzzLabels(f *testing.F) {
 				Stats:  node.Stats{FailedPromotions: map[string]uint64{name: 1}},
 				Checks: map[httpd.Check]httpd.CheckResults{{Path: "/livez", Name: "check"}: {}},
 			},
+			health:  health.Report{Members: []health.Member{{Name: name}}},
 			sources: sources,
 		}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))

@@ -2,10 +2,14 @@ package metrics
 
 import (
 	"slices"
+	"strconv"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
+	"holdfast/node/health"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 var storeFamilies = slices.Concat([]family{
@@ -23,6 +27,24 @@ var storeFamilies = slices.Concat([]family{
 	}),
 	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until the cluster is initialized.",
 		func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
+	gauge("holdfast_kernel_capacity_bytes", "Size of the store that a majority of the voters can hold.",
+		func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Capacity) }),
+	{
+		name:   "holdfast_member_too_small",
+		help:   "1 if a member cannot hold the quota, and the data has reached 80% of what it can hold, otherwise 0.",
+		kind:   prometheus.GaugeValue,
+		labels: []string{"peer", "peer_id", "resource"},
+		collect: func(s *scrape, emit emit) {
+			for _, m := range s.health.Members {
+				for _, resource := range health.Resources() {
+					tooSmall := slices.ContainsFunc(s.shortages, func(shortage health.Shortage) bool {
+						return shortage.ID == m.ID && shortage.Resource == resource && shortage.Urgent
+					})
+					emit(boolValue(tooSmall), m.Name, strconv.FormatUint(m.ID, 16), string(resource))
+				}
+			}
+		},
+	},
 	gauge("holdfast_v3_keys", "Number of v3 keys.", func(s *scrape) uint64 { return uint64(s.member.Store.V3Keys) }),
 	gauge("holdfast_v3_leases", "Number of leases.", func(s *scrape) uint64 { return uint64(s.member.Store.Leases) }),
 	gauge("holdfast_v3_revision", "Current v3 revision.", func(s *scrape) uint64 {

@@ -495,8 +495,12 @@ paths:
         - name: bytes
           in: query
           required: true
-          description: An upper bound for the quota, at least 1024, or 0 for the value of the members' flags.
+          description: The quota, at least 1024, or 0 for the default.
           schema: {type: integer, format: int64, minimum: 0, maximum: 1099511627776}
+        - name: force
+          in: query
+          description: Allows a quota that a majority of the voters cannot hold, which is otherwise rejected with status 409.
+          schema: {type: boolean}
       responses:
         "200":
           description: The size and the new quota.
@@ -2398,7 +2402,9 @@ components:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
         v3_history_bytes: {type: integer, format: int64}
-        limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
+        capacity_bytes: {type: integer, format: int64, description: What a majority of the voters can hold.}
+        source: {type: string, description: What determines the quota.}
+        advice: {type: string, description: How to raise the quota.}
     Usage:
       type: object
       required: [size_bytes, quota_bytes, total, children, omitted, omitted_children]
@@ -2406,7 +2412,9 @@ components:
         size_bytes: {type: integer, format: int64}
         quota_bytes: {type: integer, format: int64}
         v3_history_bytes: {type: integer, format: int64}
-        limited_by: {type: string, description: The name of the member whose capacity limits the quota.}
+        capacity_bytes: {type: integer, format: int64, description: What a majority of the voters can hold.}
+        source: {type: string, description: What determines the quota.}
+        advice: {type: string, description: How to raise the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}
         children: {type: array, items: {$ref: "#/components/schemas/UsageEntry"}, description: Largest first.}
         omitted: {$ref: "#/components/schemas/UsageEntry"}

@@ -16,6 +16,7 @@ import (
 	"holdfast/kernel/repair"
 	"holdfast/kernel/tree"
 	"holdfast/node/changes"
+	"holdfast/node/health"
 	"holdfast/node/internal/request"
 )
 
@@ -265,8 +266,8 @@ func (r *Restorer) checkFiles(
 		staging := kernel.Usage{Quota: usage.Quota} // it also holds the keys that are skipped or unchanged
 		if exceeded := cmp.Or(usage.Check(preview.Growth-earlierGrowth), staging.Check(stagedBytes)); exceeded != nil {
 			return reject(
-				"table %s: %s; nothing was changed; delete keys, or raise the quota (see holdfast quota get)",
-				t.Name, exceeded.Cause)
+				"table %s: %s; nothing was changed; delete keys, or %s",
+				t.Name, exceeded.Cause, health.QuotaAdvice(view))
 		}
 	}
 	preview.FinishAt(view)

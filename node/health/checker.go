@@ -129,6 +129,12 @@ func (c *Checker) buildReport(fresh bool) Report {
 	if report.State == "" { // no condition has been added
 		addHealthyCause(&report)
 	}
+	view := c.roster.Applied()
+	for _, shortage := range Shortages(view) {
+		if !shortage.Urgent {
+			report.add(Healthy, "%s", shortage.describe(view))
+		}
+	}
 	// No guarantee depends on wall clocks, so a skew does not affect the state.
 	for i := range report.Members {
 		m := &report.Members[i]
@@ -176,13 +182,9 @@ func (c *Checker) addOwnConditions(report *Report, catchingUp bool) {
 	} else if view.Job.Running() {
 		report.add(Degraded, "%s", report.jobCause(view.Job))
 	}
-	if usage := view.Usage; usage.Quota != 0 {
-		percentUsed := 100 * usage.Size / usage.Quota
-		if percentUsed >= QuotaWarnPercent {
-			report.add(Degraded,
-				"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or %s",
-				percentUsed, usage.Size, usage.Quota, QuotaAdvice(view))
-		}
+	if usage := view.Usage; NearlyFull(usage.Size, usage.Quota) {
+		report.add(Degraded, "the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; "+
+			"delete keys (see holdfast du), or %s", 100*usage.Size/usage.Quota, usage.Size, usage.Quota, QuotaAdvice(view))
 	}
 	for _, problem := range SettingsProblems(view) {
 		report.add(Degraded, "%s", problem)

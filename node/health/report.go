@@ -98,9 +98,6 @@ func (m *Member) Label() string {
 // cacheTTL is how long a report is cached. Health requests need no authentication, and each can trigger RPCs between members.
 const cacheTTL = 250 * time.Millisecond
 
-// QuotaWarnPercent is the quota usage at which the cluster is reported as degraded.
-const QuotaWarnPercent = 80
-
 // UnknownReport returns a report with the state Unknown and the given cause.
 func UnknownReport(cause string) Report { return Report{State: Unknown, Causes: []string{cause}} }
 

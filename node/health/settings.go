@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"holdfast/kernel"
-
-	"github.com/dustin/go-humanize"
 )
 
 // RetainAll is the kernel.MemberSettings.SnapshotRetain of a member that keeps all scheduled snapshots.
@@ -25,7 +23,7 @@ var sharedFlags = []struct {
 	// format returns a member's value, or "" if the flag does not apply to the member.
 	format func(*kernel.MemberSettings) string
 }{
-	{name: kernel.SettingQuota, outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
+	{name: kernel.SettingQuota, outcome: "only the largest among the voters counts", format: func(m *kernel.MemberSettings) string {
 		if m.QuotaBytes == kernel.MaxQuotaBytes {
 			return "the default"
 		}
@@ -66,11 +64,9 @@ var sharedFlags = []struct {
 // SettingsProblems describes the members that are too small for the store, and the flags on which the members disagree.
 // The text of a problem does not change while the problem lasts.
 func SettingsProblems(view *kernel.View) (problems []string) {
-	for _, m := range view.MemberSettings {
-		if m.CapacityBytes < view.Settings.CapacityBytes {
-			problems = append(problems, fmt.Sprintf(
-				"member %s is too small: the store and its history exceed its capacity of %s, so it may run out of memory or disk space; "+
-					"give it more, remove it, or delete keys and compact the history", nameOf(view, m.ID), humanize.IBytes(uint64(m.CapacityBytes))))
+	for _, shortage := range Shortages(view) {
+		if shortage.Urgent {
+			problems = append(problems, shortage.describe(view))
 		}
 	}
 	for _, flag := range sharedFlags {
@@ -89,14 +85,6 @@ func SettingsProblems(view *kernel.View) (problems []string) {
 		}
 	}
 	return problems
-}
-
-// QuotaAdvice describes how to raise the quota.
-func QuotaAdvice(view *kernel.View) string {
-	if m, limited := view.QuotaLimitedBy(); limited {
-		return fmt.Sprintf("raise the quota by giving the members more memory or disk space (the smallest is %s)", nameOf(view, m.ID))
-	}
-	return "raise the quota with holdfast quota set"
 }
 
 // nameOf returns the name of a member, or its ID if it has not published a name yet.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 )
 
@@ -200,7 +201,7 @@ func (c *change) propose(ctx context.Context, name string, command kernel.Comman
 	case result.Err == nil:
 		return nil
 	case result.Err.Code == kernel.CodeQuotaExceeded:
-		return reject(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
+		return reject(Invalid, "secret %s: %s; delete keys, or %s", name, result.Err.Cause, health.QuotaAdvice(c.replica.Applied()))
 	}
 	return reject(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
 }

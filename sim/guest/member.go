@@ -160,12 +160,11 @@ func onSignal(ip string, port int) (context.Context, error) {
 
 // observer reports replica events to the simulator. Only one goroutine calls Applied, so buffer needs no lock.
 type observer struct {
-	buffer   []byte
-	table    []kernel.Member // last reported member table
-	access   *access.Access  // last reported users and roles; nil before the first report
-	shadow   shadowChecker
-	capacity capacityChecker
-	stamps   stampReporter
+	buffer []byte
+	table  []kernel.Member // last reported member table
+	access *access.Access  // last reported users and roles; nil before the first report
+	shadow shadowChecker
+	stamps stampReporter
 }
 
 // Applied implements node.Observer.
@@ -195,7 +194,7 @@ func (o *observer) Applied(a node.AppliedState) {
 	})
 	note.SendBytes(note.Commit, o.buffer)
 	o.stamps.applied(a)
-	if err := errors.Join(o.shadow.applied(a), o.capacity.applied(a)); err != nil {
+	if err := errors.Join(o.shadow.applied(a), checkQuota(a)); err != nil {
 		panic(fmt.Errorf("log index %d: %w", a.Index, err))
 	}
 	if a.Index%note.StateInterval == 0 {

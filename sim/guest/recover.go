@@ -86,7 +86,7 @@ func (d *drill) restore() {
 		must("offline restore", checkRestored(saved, dataDir(name)))
 	}
 	s = d.start(name, d.IP, nil).awaitReady()
-	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(2*drillQuota), nil)
+	s.request("PUT", "/v2/quota?force=true&bytes="+strconv.Itoa(2*drillQuota), nil)
 	if created {
 		must("start after the offline restore", checkNewLineage(saved.View(), s.Member().Applied()))
 	}
@@ -216,7 +216,7 @@ const drillQuota = 100 << 20
 // restoreOnline takes a snapshot, modifies secrets, and restores and returns the snapshot. Modifying secrets requires a
 // single-member cluster.
 func (s *server) restoreOnline() *kernel.State {
-	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota), nil)
+	s.request("PUT", "/v2/quota?force=true&bytes="+strconv.Itoa(drillQuota), nil)
 	for _, name := range []string{"a", "b"} {
 		s.request("PUT", "/api/v1/secrets/"+name, []byte(`{"value":"saved"}`))
 	}
@@ -229,7 +229,7 @@ func (s *server) restoreOnline() *kernel.State {
 	}
 	s.request("DELETE", "/api/v1/secrets/a", nil)
 	s.request("PUT", "/api/v1/secrets/c", []byte(`{"value":"undone"}`))
-	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota+1), nil)
+	s.request("PUT", "/v2/quota?force=true&bytes="+strconv.Itoa(drillQuota+1), nil)
 	s.request("PUT", "/v1/snapshot", body)
 	_, now := s.save()
 	if !reflect.DeepEqual(now.View().Secrets, saved.View().Secrets) || len(saved.View().Secrets) < 2 ||

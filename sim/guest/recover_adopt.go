@@ -85,7 +85,7 @@ func (d *drill) regrow(first *server) {
 	ctx := context.Background()
 	root := node.Embedder()
 	dir := dataDir(firstName)
-	first.request("PUT", fmt.Sprint("/v2/quota?bytes=", drillQuota), nil)
+	first.request("PUT", fmt.Sprint("/v2/quota?force=true&bytes=", drillQuota), nil)
 	if access := first.Member().Access(); !access.Enabled {
 		if access.User(jepsen.Root) == nil {
 			first.request("PUT", "/v2/auth/users/root", fmt.Appendf(nil, `{"user":%q,"password":%[1]q}`, jepsen.Root))

@@ -53,7 +53,12 @@ func NewBuilder(t testing.TB) *Builder {
 	}
 	b.Elect("n1", 2)
 	b.Entry(&kernel.AddMember{Member: kernel.Member{ID: 7, Name: "n1"}})
-	b.Entry(&kernel.PublishSettings{ID: 7, CapacityBytes: kernel.MaxQuotaBytes, QuotaBytes: kernel.DefaultQuotaBytes, HistoryEvents: Ring})
+	b.Entry(&kernel.PublishSettings{
+		ID:            7,
+		Capacity:      kernel.Capacity{Memory: kernel.MaxQuotaBytes, Disk: kernel.MaxQuotaBytes},
+		QuotaBytes:    kernel.DefaultQuotaBytes,
+		HistoryEvents: Ring,
+	})
 	b.Entry(&kernel.SetClusterVersion{Version: "3.4.0"})
 	return b
 }

@@ -132,7 +132,7 @@ func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 	config := m.cfg.Replica
 	config.Name = m.cfg.Name
 	config.Datacenter = m.cfg.Datacenter
-	config.CapacityBytes = uint64(m.cfg.CapacityBytes)
+	config.CapacityBytes = uint64(m.cfg.Capacity.Memory)
 	config.Network = m.cfg.Network
 	config.Log = m.cfg.Log.Module("replica")
 	config.Dir = datadir.RaftPath(m.cfg.DataDir)

@@ -49,6 +49,8 @@ type Recovery struct {
 	// Index and Keys are the store index and the number of keys after applying the whole log.
 	Index tree.Index
 	Keys  int
+	// QuotaOverride is as in [kernel.Settings]. The recovery keeps it.
+	QuotaOverride int64
 	// Damage is set if the recovery is a salvage. The fields above then describe the data before the damage.
 	Damage *Damage
 
@@ -158,6 +160,7 @@ func (r *Recovery) summarizeState() {
 	r.Term = r.member.LastTerm
 	r.Index = state.Index()
 	r.Keys = state.View().Keys()
+	r.QuotaOverride = state.Settings().QuotaOverride
 	var known bool
 	r.Member, known = state.Member(r.id.Member)
 	if !known {

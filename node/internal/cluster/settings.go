@@ -18,11 +18,14 @@ const settingsInterval = 2 * time.Second
 // settings returns the settings to publish, without the member's ID and the settings that can change at run time.
 func (c *Config) settings() kernel.MemberSettings {
 	defaultQuota := int64(kernel.MaxQuotaBytes)
-	if c.CapacityBytes == 0 {
+	if c.Capacity == (kernel.Capacity{}) {
 		defaultQuota = kernel.DefaultQuotaBytes
 	}
 	return kernel.MemberSettings{
-		CapacityBytes:    cmp.Or(c.CapacityBytes, kernel.MaxQuotaBytes),
+		Capacity: kernel.Capacity{
+			Memory: cmp.Or(c.Capacity.Memory, kernel.MaxQuotaBytes),
+			Disk:   cmp.Or(c.Capacity.Disk, kernel.MaxQuotaBytes),
+		},
 		QuotaBytes:       cmp.Or(c.QuotaBytes, defaultQuota),
 		HistoryEvents:    cmp.Or(c.HistoryEvents, kernel.DefaultHistoryEvents),
 		Retention:        c.Retention,

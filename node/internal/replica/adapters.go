@@ -58,7 +58,10 @@ func (s healthSource) ClockSkew(member *health.Member) string {
 }
 
 func (s healthSource) Warnings() []string {
-	list := append(s.r.Assess().Warnings(), s.r.earlyCompactions.warnings()...)
+	list := s.r.Assess().Warnings()
+	if s.r.earlyCompactions.recent() {
+		list = append(list, health.EarlyCompactionWarning(s.r.Applied()))
+	}
 	if s.r.cfg.Warnings != nil {
 		list = append(list, s.r.cfg.Warnings()...)
 	}

@@ -70,7 +70,7 @@ type Config struct {
 	// BufferBytes is the memory for the log's cache, for replication, and for events that wait for watches. Zero selects
 	// the largest useful amount, 96 MiB.
 	BufferBytes uint64
-	// CapacityBytes is the size of the data for which this member has resources, or 0 if that is unknown. It is used only
+	// CapacityBytes is the size of the data for which this member has enough memory, or 0 if that is unknown. It is used only
 	// for a warning.
 	CapacityBytes uint64
 	// WatchBytes is the memory for v3 watches. Zero selects 128 MiB.

@@ -191,7 +191,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 		s.trimmed = append(s.trimmed, done.Trimmed)
 	}
 	if done.CompactedEarly && f.gate.serving.Load() { // not while the log is replayed
-		f.earlyCompactions.record(f.cfg.Log)
+		f.earlyCompactions.record(f.cfg.Log, s.kernel)
 	}
 	if done.Swapped != nil {
 		event := f.journal.ObserveRestore(l.Index, done.Swapped, f.gate.serving.Load())

@@ -63,8 +63,8 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 	st.snapshots.LogTo(options.Logf)
 	// A member that runs out of memory while it loads the snapshot cannot report that through the cluster.
 	if size := slices.Max(append(st.snapshots.DiskBytes(), 0)); cfg.CapacityBytes != 0 && size > 2*cfg.CapacityBytes {
-		cfg.Log.Warnf("this member may be too small: it has a snapshot of %s, but a capacity of %s; if it runs out of memory, increase its memory limit",
-			humanize.IBytes(size), humanize.IBytes(cfg.CapacityBytes))
+		cfg.Log.Warnf("member %s has too little memory: it can hold %s, but its snapshot has %s; if it crashes, restart it with more memory",
+			cfg.Name, humanize.IBytes(cfg.CapacityBytes), humanize.IBytes(size))
 	}
 	if err = st.reconcile(); err == nil {
 		err = st.findEnd(stablePath)

@@ -46,7 +46,12 @@ func runV2(t *testing.T, historyEvents int, test func(*testing.T, *v2Store)) {
 
 func (s *v2Store) setHistoryEvents(events int) {
 	s.publish(&kernel.AddMember{Member: kernel.Member{ID: 1}})
-	s.publish(&kernel.PublishSettings{ID: 1, CapacityBytes: kernel.MaxQuotaBytes, QuotaBytes: kernel.MaxQuotaBytes, HistoryEvents: events})
+	s.publish(&kernel.PublishSettings{
+		ID:            1,
+		Capacity:      kernel.Capacity{Memory: kernel.MaxQuotaBytes, Disk: kernel.MaxQuotaBytes},
+		QuotaBytes:    kernel.MaxQuotaBytes,
+		HistoryEvents: events,
+	})
 }
 
 func (s *v2Store) apply(c kernel.Command) []*tree.Event {

@@ -46,7 +46,7 @@ func requestError(what string, c *client.Client, err error) error {
 		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
 	case errors.As(err, &rejection):
-		return commandError(what, rejection.Endpoint, err, storeErrorAdvice(rejection))
+		return commandError(what, rejection.Endpoint, err, storeErrorAdvice(c, rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return commandError(what, protocol.Endpoint, err,
 			"set --username to a user with the root role, and check the password")
@@ -65,7 +65,7 @@ func invalidUTF8Error(what string) error {
 }
 
 // storeErrorAdvice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
-func storeErrorAdvice(rejection *client.StoreError) string {
+func storeErrorAdvice(c *client.Client, rejection *client.StoreError) string {
 	// Translate v3 errors to the equivalent v2 codes, so that both get the same advice.
 	code := rejection.Code
 	switch {
@@ -100,7 +100,7 @@ func storeErrorAdvice(rejection *client.StoreError) string {
 	case kernel.CodeUnauthorized:
 		return "use an account that has this permission"
 	case kernel.CodeQuotaExceeded:
-		return `delete keys ("holdfast du" shows the largest), or raise the quota (see "holdfast quota get")`
+		return `delete keys ("holdfast du" shows the largest), or ` + quotaAdvice(c)
 	case kernel.CodeEventCleared:
 		return "only recent events are retained, so read the key again and watch from the returned index"
 	}

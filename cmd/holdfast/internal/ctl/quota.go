@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/etcdv2"
 	"holdfast/internal/client"
+	"holdfast/kernel"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
@@ -29,9 +30,12 @@ func quotaCommand() *cli.Command {
 			{Name: "get", Usage: "show the store's size and quota", Action: quotaGet},
 			{
 				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
-				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. It overrides\n" +
-					"--quota-backend-bytes until all members raise that flag above SIZE; 0 removes the override.\n\n" +
-					"The quota never exceeds what the smallest member can hold. Lowering it never deletes keys.",
+				Flags: []cli.Flag{
+					&cli.BoolFlag{Name: "yes", Usage: "allow a quota that a majority of the voters cannot hold, without a prompt", Local: true},
+				},
+				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. It applies until you\n" +
+					"change it, regardless of flags and restarts. Lowering the quota never deletes keys.\n\n" +
+					"0 restores the default: what a majority of the voters can hold, up to --quota-backend-bytes.",
 			},
 		},
 	}
@@ -61,16 +65,34 @@ func describeQuota(q etcdv2.Quota) string {
 	if q.QuotaBytes == 0 {
 		return fmt.Sprintf("The store uses %s, and has no quota yet.\n", formatSize(q.SizeBytes))
 	}
-	text := fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
+	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
 		formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
-	if q.LimitedBy != "" {
-		text += fmt.Sprintf("A larger quota needs members with more memory or disk space; the smallest is %q.\n", q.LimitedBy)
+}
+
+// explainQuota is like describeQuota, but adds what determines the quota and how to raise it.
+func explainQuota(q etcdv2.Quota) string {
+	return describeQuota(q) + fmt.Sprintf("The quota is %s.\nFor more space, %s.\n", q.Source, q.Advice)
+}
+
+// quotaAdvice returns the cluster's advice on raising its quota, or a command that shows it.
+func quotaAdvice(c *client.Client) string {
+	// The advice only adds to another error, so a failure to get it is not reported.
+	quota, err := decodeResponse[etcdv2.Quota](c.Get(context.Background(), "/v2/quota", nil))
+	if err != nil || quota.Advice == "" {
+		return `raise the quota (see "holdfast quota get")`
 	}
-	return text
+	return quota.Advice
+}
+
+// noteKeptQuota prints the result of "quota set" that remains in effect after a restore or recovery, unless it is 0.
+func noteKeptQuota(cmd *cli.Command, bytes int64) {
+	if bytes != 0 {
+		cmdline.Note(cmd, `The quota remains %s, as set by "holdfast quota set", regardless of --%s.`, formatSize(bytes), kernel.SettingQuota)
+	}
 }
 
 func quotaGet(ctx context.Context, cmd *cli.Command) error {
-	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) {
+	return requestReport(ctx, cmd, explainQuota, func(c *client.Client) (client.Response, error) {
 		return c.Get(ctx, "/v2/quota", nil)
 	})
 }
@@ -84,9 +106,30 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return program.Usage(cmd, "%q: %v; %s", text, err, daemoncmd.QuotaAdvice)
 	}
-	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) {
-		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)
-	})
+	c, err := newClient(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+
+	query := url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}
+	response, err := c.Write(ctx, http.MethodPut, "/v2/quota", query, nil)
+	if rejection, ok := errors.AsType[*client.StoreError](err); ok && rejection.Status == http.StatusConflict {
+		cmdline.Warn(cmd, "warning: %s", strings.TrimSuffix(rejection.Message, etcdv2.ForceQuotaAdvice))
+		if !cmd.Bool("yes") {
+			retry := newCommandLine(cmd, "quota set").enable("yes").keys(text, false /* isPrefix */)
+			if err := confirm(ctx, cmd, "Set the quota to "+formatSize(bytes)+" anyway?", retry.String()); err != nil {
+				return fmt.Errorf("quota set: %w", err)
+			}
+		}
+		query.Set("force", "true")
+		response, err = c.Write(ctx, http.MethodPut, "/v2/quota", query, nil)
+	}
+	quota, err := decodeResponse[etcdv2.Quota](response, err)
+	if err != nil {
+		return requestError("quota set", c, err)
+	}
+	return printResponse(cmd, response.Body, describeQuota(quota))
 }
 
 // du implements "holdfast du".

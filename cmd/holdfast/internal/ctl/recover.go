@@ -90,6 +90,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if err := recovery.Run(); err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
+	noteKeptQuota(cmd, recovery.QuotaOverride)
 	var preserved []byte
 	if recovery.Damage != nil {
 		preserved = fmt.Appendf(nil, "The damaged files are in %s. Delete them when you no longer need them.\n", recovery.Damage.Dir)

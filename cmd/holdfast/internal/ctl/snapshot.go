@@ -17,6 +17,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
@@ -59,9 +60,10 @@ func snapshotCommand() *cli.Command {
 			snapshotListCommand(),
 			{
 				Name: "inspect", Aliases: []string{"status"}, Usage: "verify a snapshot and summarize its contents",
-				ArgsUsage:   "FILE",
-				Description: "FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.",
-				Action:      snapshotInspect,
+				ArgsUsage: "FILE",
+				Description: "The summary includes the memory and the size of the file system that each member needs to hold\nthe data at less than 80% of its capacity.\n\n" +
+					"FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.",
+				Action: snapshotInspect,
 			},
 		},
 	}
@@ -169,8 +171,9 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		report := struct {
 			archive.Meta
+			storeSummary
 			Contents map[string]kernel.RecordCount `json:"Holds"`
-		}{Meta: meta, Contents: map[string]kernel.RecordCount{
+		}{Meta: meta, storeSummary: summarizeStore(info), Contents: map[string]kernel.RecordCount{
 			"Members":        info.Members,
 			"RemovedMembers": info.Removed,
 			"Secrets":        info.Secrets,
@@ -186,6 +189,29 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		return printJSON(cmd.Root().Writer, report)
 	}
 	return write(cmd.Root().Writer, describeSnapshot(meta, info))
+}
+
+// storeSummary is what an operator needs to know before restoring a snapshot. Sizes are in bytes.
+type storeSummary struct {
+	Revision       int64
+	Authentication bool
+	// StoreSize counts against the quota. Quota is the result of "quota set", or 0.
+	StoreSize int64
+	Quota     int64 `json:",omitempty"`
+	// MemoryNeeded and DiskNeeded apply to each member.
+	MemoryNeeded, DiskNeeded uint64
+}
+
+func summarizeStore(info *kernel.SnapshotInfo) storeSummary {
+	memory, disk := limits.Needed(info.Size)
+	return storeSummary{
+		Revision:       info.Revision,
+		Authentication: info.Credentials.Access.Enabled,
+		StoreSize:      info.Size,
+		Quota:          info.QuotaOverride,
+		MemoryNeeded:   memory,
+		DiskNeeded:     disk,
+	}
 }
 
 // describeSnapshot formats a snapshot's metadata, including the fields that Consul prints.
@@ -215,6 +241,21 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 	for _, field := range fields {
 		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
 	}
+
+	store := summarizeStore(info)
+	authentication := "disabled"
+	if store.Authentication {
+		authentication = "enabled"
+	}
+	fmt.Fprintf(w, "\nRevision\t%d\n", store.Revision)
+	fmt.Fprintf(w, "Authentication\t%s\n", authentication)
+	fmt.Fprintf(w, "Store size\t%s\n", formatSize(store.StoreSize))
+	if store.Quota != 0 {
+		fmt.Fprintf(w, "Quota\t%s, as set by \"holdfast quota set\"\n", formatSize(store.Quota))
+	}
+	fmt.Fprintf(w, "Memory needed\t%d MiB per member\n", store.MemoryNeeded>>20)
+	fmt.Fprintf(w, "Disk needed\t%d MiB per member\n", store.DiskNeeded>>20)
+
 	fmt.Fprintf(w, "\nType\tCount\tSize\n")
 	row := func(name string, records kernel.RecordCount) {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", name, records.Count, records.Bytes)

@@ -116,6 +116,7 @@ func confirmRestore(
 	lost := describeContents(current)
 	r := &replacement{cmd: cmd, client: c, current: current.Credentials, incoming: incoming.Credentials, inUse: lost != ""}
 	r.announce()
+	noteKeptQuota(cmd, current.QuotaOverride)
 	if r.inUse && current.Leases.Count+current.WithTTL.Count+incoming.Leases.Count+incoming.WithTTL.Count > 0 {
 		cmdline.Warn(cmd, "warning: %s", leaseWarning)
 	}

@@ -102,6 +102,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if restore.State.View().Keys() == 0 {
 		cmdline.Warn(cmd, "the snapshot contains no keys; if it is from a new cluster that replaced yours, restore an older one")
 	}
+	noteKeptQuota(cmd, restore.State.Settings().QuotaOverride)
 	if len(restore.Members) == 1 {
 		return printTextOrJSON(cmd, meta, fmt.Sprintf("Restored snapshot into %s as the only member of a new cluster.\n"+
 			"To restore a cluster of several members, specify --initial-cluster.\n", dir))

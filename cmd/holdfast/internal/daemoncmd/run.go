@@ -94,7 +94,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		}
 		return warnings
 	}
-	cfg.CapacityBytes = int64(limit.Capacity)
+	cfg.Capacity = limit.Capacity
 	cfg.Replica.SnapshotBytes = limit.SnapshotLog
 	cfg.Replica.TrailingBytes = limit.TrailingLog
 	cfg.Replica.SegmentBytes = int(limit.LogSegment)

@@ -14,7 +14,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"holdfast/internal/logs"
-	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/health"
 )
@@ -159,21 +158,11 @@ func (s *service) logUsage(m *node.Member) {
 	}
 	if u.Quota != s.quota {
 		s.quota = u.Quota
-		view := m.Applied()
-		source := "as set by --" + kernel.SettingQuota
-		if _, limited := view.QuotaLimitedBy(); limited {
-			source = "which is what the smallest member can hold"
-		} else if view.Settings.QuotaOverride != 0 {
-			source = `as set by "holdfast quota set"`
-		}
-		s.log.Infof("quota: the store uses %s of %s, %s", formatSize(u.Size), formatSize(u.Quota), source)
+		s.log.Infof("quota: the store uses %s of %s, %s", formatSize(u.Size), formatSize(u.Quota), health.QuotaSource(m.Applied()))
 	}
-
-	percentUsed := 100 * u.Size / u.Quota
-	if percentUsed >= health.QuotaWarnPercent {
-		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf(
-			`%s of %s used; run "holdfast du" to find the largest keys`,
-			formatSize(u.Size), formatSize(u.Quota)))
+	if health.NearlyFull(u.Size, u.Quota) {
+		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf("%s of %s used; delete keys (see holdfast du), or %s",
+			formatSize(u.Size), formatSize(u.Quota), health.QuotaAdvice(m.Applied())))
 	} else {
 		s.log.Resolve("quota: the store is nearly full")
 	}

@@ -2,10 +2,12 @@ package limits
 
 import (
 	"fmt"
+	"sort"
 
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/health"
 	"holdfast/wal"
 )
 
@@ -13,8 +15,8 @@ import (
 type Limits struct {
 	// Heap is Go's soft memory limit. At Critical, the process is about to run out of memory.
 	Heap, Critical uint64
-	// Capacity is the largest quota that this member can hold; see kernel.MemberSettings.
-	Capacity uint64
+	// Capacity is the largest quota that this member can hold.
+	Capacity kernel.Capacity
 	// Buffers is the memory for the log's cache, for replication, and for events that wait for watches.
 	Buffers uint64
 	// Watches is the memory for v3 watches, without their streams. A v2 watch is part of its connection.
@@ -59,9 +61,9 @@ func For(m Machine) Limits {
 
 	// The heap has 32 parts:
 	part := l.Heap / 32
-	l.Capacity = 8 * part // keys, and the v3 history in the space that they leave
-	_ = 2 * part          // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
-	_ = 8 * part          // garbage, or a second copy of the keys during a restore or the installation of a snapshot
+	l.Capacity.Memory = validQuota(8 * part) // keys, and the v3 history in the space that they leave
+	_ = 2 * part                             // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
+	_ = 8 * part                             // garbage, or a second copy of the keys during a restore or the installation of a snapshot
 	l.Buffers = 2 * part
 	l.Watches = 1 * part
 	l.Executing = 1 * part
@@ -76,7 +78,7 @@ func For(m Machine) Limits {
 
 	// The disk has 40 parts. A snapshot of a full store and its histories takes 5 of them.
 	part = m.Disk / 40
-	l.Capacity = min(l.Capacity, 4*part)
+	l.Capacity.Disk = validQuota(4 * part)
 	l.SnapshotLog = min(node.DefaultReplicaConfig().SnapshotBytes, 2*part)
 	_ = 15 * part // two Raft snapshots, and a third that is being written or received
 	_ = 10 * part // the log since the newest one: twice its size, or twice SnapshotLog if that is more
@@ -84,7 +86,6 @@ func For(m Machine) Limits {
 	l.LogSegment = min(wal.DefaultSegmentBytes, 1*part)
 	_ = 10 * part // whatever leaves the above free (see node.DiskReserve), such as a backup and its successor
 	_ = 3 * part  // the file system's own reserve
-	l.Capacity = max(l.Capacity, kernel.MinQuotaBytes)
 
 	// The member itself, its peers and its clients each get at least a quarter of the file descriptors.
 	quarter := max(m.Files/4, 1)
@@ -95,6 +96,26 @@ func For(m Machine) Limits {
 	l.ClientConns = int(max(min(clients, connections/httpd.ConnBytes), 1))
 	l.AgentConns = int(max(min(clients/2, connections/httpd.ConnBytes), 1))
 	return l
+}
+
+func validQuota(bytes uint64) int64 {
+	return int64(min(max(bytes, kernel.MinQuotaBytes), kernel.MaxQuotaBytes))
+}
+
+// Needed returns the memory and the size of the file system, in bytes, with which a member holds a store of the given
+// size without being nearly full. Both are multiples of 128 MiB.
+func Needed(size int64) (memory, disk uint64) {
+	const (
+		step     = 128 << 20
+		maxSteps = 16 * kernel.MaxQuotaBytes / step
+	)
+	capacityAt := func(i int) kernel.Capacity {
+		bytes := uint64(i+1) * step
+		return For(Machine{Files: unknown, Memory: bytes, Heap: unknown, Disk: bytes}).Capacity
+	}
+	memorySteps := 1 + sort.Search(maxSteps, func(i int) bool { return !health.NearlyFull(size, capacityAt(i).Memory) })
+	diskSteps := 1 + sort.Search(maxSteps, func(i int) bool { return !health.NearlyFull(size, capacityAt(i).Disk) })
+	return uint64(memorySteps) * step, uint64(diskSteps) * step
 }
 
 // MemoryForClients returns the memory that a process should have to use the given number of bytes for [Limits.Clients].

@@ -50,9 +50,21 @@ func TestCapacityFollowsMemoryAndDisk(t *testing.T) {
 		{memory: 64 * gib, heap: unknown, disk: 10 * gib, capacity: gib},
 	} {
 		got := For(Machine{Files: unknown, Memory: row.memory, Heap: row.heap, Disk: row.disk})
-		assert.Equal(t, row.capacity, got.Capacity, row)
+		assert.EqualValues(t, row.capacity, got.Capacity.Bytes(), row)
 		assert.Less(t, got.Heap, got.Critical, row)
 		assert.Less(t, got.Critical, row.memory, row)
+	}
+}
+
+func TestNeededLeavesHeadroom(t *testing.T) {
+	for _, row := range []struct{ sizeMiB, memoryMiB, diskMiB uint64 }{
+		{sizeMiB: 0, memoryMiB: 128, diskMiB: 128},
+		{sizeMiB: 57, memoryMiB: 384, diskMiB: 768},
+		{sizeMiB: 1000, memoryMiB: 5760, diskMiB: 12_544},
+	} {
+		memory, disk := Needed(int64(row.sizeMiB << 20))
+		assert.Equal(t, row.memoryMiB<<20, memory, row)
+		assert.Equal(t, row.diskMiB<<20, disk, row)
 	}
 }
 
@@ -61,7 +73,7 @@ func TestDiskHoldsLogAndTwoBackups(t *testing.T) {
 	for _, disk := range []uint64{20 << 20, 100 << 20, 1 << 30, 1 << 40} {
 		l := For(Machine{Files: unknown, Memory: unknown, Heap: unknown, Disk: disk})
 		cfg := node.ReplicaConfig{SnapshotBytes: l.SnapshotLog, TrailingBytes: l.TrailingLog, SegmentBytes: int(l.LogSegment)}
-		snapshot := l.Capacity * 10 / 8
+		snapshot := uint64(l.Capacity.Disk) * 10 / 8
 		assert.Less(t, cfg.DiskBytes(snapshot)+2*snapshot, disk-disk/20, disk)
 		assert.Less(t, cfg.DiskBytes(0), disk/3, "an empty store")
 	}
