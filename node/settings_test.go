@@ -73,7 +73,7 @@ func TestSmallMemberIsReportedAndOthersContinue(t *testing.T) {
 		restartWith(n1, func(cfg *node.Config) { cfg.Capacity.Memory = 6 << 10 })
 		report := n2.Health()
 		require.Equal(t, health.Healthy, report.State)
-		require.Contains(t, report.Message(), "member n1 has only enough memory for 6KiB of the quota")
+		require.Contains(t, report.Message(), "member n1 has enough memory for only 6KiB")
 
 		require.NoError(t, putBytes(t, n2, "more", 5000))
 		n1.Stop()
@@ -84,7 +84,7 @@ func TestSmallMemberIsReportedAndOthersContinue(t *testing.T) {
 
 		restartWith(n2, func(cfg *node.Config) { cfg.Capacity.Disk = 7 << 10 })
 		require.Error(t, putBytes(t, n2, "too much", 1000))
-		require.Contains(t, new(n2.Health()).Message(), "increase the memory of member n1 and the disk space of member n2")
+		require.Contains(t, new(n2.Health()).Message(), "increase the memory of member n1 and the disk size of member n2")
 
 		// The first write after a restart already has the new quota.
 		n1.Stop()

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,14 @@ func (r Resource) capacity(m *kernel.MemberSettings) int64 {
 	return m.Capacity.Disk
 }
 
+// amount names what the operator must increase. Freeing disk space does not raise a capacity.
+func (r Resource) amount() string {
+	if r == Disk {
+		return "disk size"
+	}
+	return string(r)
+}
+
 // Shortage describes a member that the quota does not protect, because it has too little of a resource.
 type Shortage struct {
 	// ID and Name identify the member.
@@ -45,11 +54,14 @@ type Shortage struct {
 	Capacity int64
 	// Urgent is set once the data has reached 80% of Capacity.
 	Urgent bool
+
+	// safeQuota is a quota that both this member and a majority of the voters can hold.
+	safeQuota int64
 }
 
-// Shortages lists the members that cannot hold 80% of the quota, or of the store if that is larger. Smaller
-// differences, such as those between machines of the same type, are covered by the warning about the quota. The list
-// includes learners, and members that are down.
+// Shortages lists the members that cannot hold 80% of the quota, or of the store if that is larger. A capacity leaves
+// enough headroom for smaller differences, such as those between machines of the same type. The list includes learners,
+// and members that are down.
 func Shortages(view *kernel.View) (list []Shortage) {
 	usage := view.Usage
 	v3History := view.V3.Keys.History()
@@ -65,11 +77,12 @@ func Shortages(view *kernel.View) (list []Shortage) {
 				used += v3History.Size() + view.History.Size()
 			}
 			list = append(list, Shortage{
-				ID:       m.ID,
-				Name:     nameOf(view, m.ID),
-				Resource: resource,
-				Capacity: capacity,
-				Urgent:   NearlyFull(used, capacity),
+				ID:        m.ID,
+				Name:      nameOf(view, m.ID),
+				Resource:  resource,
+				Capacity:  capacity,
+				Urgent:    NearlyFull(used, capacity),
+				safeQuota: min(m.Capacity.Bytes(), cmp.Or(usage.Capacity, capacity)),
 			})
 		}
 	}
@@ -81,19 +94,19 @@ func holdsMostOf(capacity, size int64) bool { return 100*capacity >= warnPercent
 // describe returns the problem and its remedies.
 func (s Shortage) describe(view *kernel.View) string {
 	limit := formatQuota(s.Capacity)
-	alternative := "run holdfast quota set " + limit
+	alternative := "run holdfast quota set " + formatQuota(s.safeQuota)
 	switch {
 	case !isVoter(view, s.ID):
 		alternative = "remove it"
-	case NearlyFull(view.Usage.Size, s.Capacity):
+	case NearlyFull(view.Usage.Size, s.safeQuota):
 		alternative = "delete keys and then " + alternative
 	}
-	problem := fmt.Sprintf("member %s has only enough %s for %s of the quota", s.Name, s.Resource, limit)
+	problem := fmt.Sprintf("member %s has enough %s for only %s, which is less than the quota", s.Name, s.Resource, limit)
 	if s.Urgent {
 		problem = fmt.Sprintf("member %s is too small and may crash: it has enough %s for %s, and the data exceeds %d%% of that",
 			s.Name, s.Resource, limit, warnPercent)
 	}
-	return fmt.Sprintf("%s; restart it with more %s, or %s", problem, s.Resource, alternative)
+	return fmt.Sprintf("%s; increase its %s and restart it, or %s", problem, s.Resource.amount(), alternative)
 }
 
 func isVoter(view *kernel.View, id uint64) bool {
@@ -124,7 +137,7 @@ func resourcesBelow(view *kernel.View, bytes int64) string {
 		if len(names) > 0 {
 			slices.Sort(names)
 			parts = append(parts,
-				fmt.Sprintf("the %s of %s %s", resource, english.PluralWord(len(names), "member", ""), english.WordSeries(names, "and")))
+				fmt.Sprintf("the %s of %s %s", resource.amount(), english.PluralWord(len(names), "member", ""), english.WordSeries(names, "and")))
 		}
 	}
 	return strings.Join(parts, " and ")
@@ -154,7 +167,7 @@ func QuotaAdvice(view *kernel.View) string {
 		return raiseWithinCapacity(view)
 	}
 	advice := enlargeVoters(view)
-	if view.Settings.QuotaOverride != 0 {
+	if followsCapacity := view.Settings.QuotaOverride == 0 && view.Usage.Quota == view.Usage.Capacity; !followsCapacity {
 		advice += " before you raise the quota"
 	}
 	return advice + "; holdfast quota set SIZE raises the quota immediately, at the risk of crashes"

@@ -80,8 +80,8 @@ func TestAdviceNamesWhatLimitsQuota(t *testing.T) {
 		{store: store{memory: []int64{100}, override: 50}, source: "set by holdfast quota set", advice: raise},
 		{store: store{memory: []int64{100}, override: 500}, source: "set by holdfast quota set", advice: "increase the memory of member n1 ("},
 		{store: store{memory: []int64{20, 100, 500}}, source: "limited by the memory", advice: "increase the memory of members n1 and n2 ("},
-		{store: store{memory: []int64{100}, disk: 50, flag: 80}, source: "limited by the disk", advice: "increase the disk space of member n1 ("},
-		{store: store{memory: []int64{100}, disk: 101}, source: "limited by", advice: "the memory of member n1 and the disk space of member n1 ("},
+		{store: store{memory: []int64{100}, disk: 50, flag: 80}, source: "limited by the disk", advice: "increase the disk size of member n1 ("},
+		{store: store{memory: []int64{100}, disk: 101}, source: "limited by", advice: "the memory of member n1 and the disk size of member n1 ("},
 	} {
 		view := row.store.view(t)
 		assert.Contains(t, QuotaSource(view), row.source)

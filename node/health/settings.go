@@ -23,7 +23,7 @@ var sharedFlags = []struct {
 	// format returns a member's value, or "" if the flag does not apply to the member.
 	format func(*kernel.MemberSettings) string
 }{
-	{name: kernel.SettingQuota, outcome: "only the largest among the voters counts", format: func(m *kernel.MemberSettings) string {
+	{name: kernel.SettingQuota, outcome: "the largest among the voters limits the default quota", format: func(m *kernel.MemberSettings) string {
 		if m.QuotaBytes == kernel.MaxQuotaBytes {
 			return "the default"
 		}
@@ -62,7 +62,7 @@ var sharedFlags = []struct {
 }
 
 // SettingsProblems describes the members that are too small for the store, and the flags on which the members disagree.
-// The text of a problem does not change while the problem lasts.
+// The text of a problem changes only if its remedy does.
 func SettingsProblems(view *kernel.View) (problems []string) {
 	for _, shortage := range Shortages(view) {
 		if shortage.Urgent {

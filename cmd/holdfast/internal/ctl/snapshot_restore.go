@@ -106,6 +106,7 @@ func confirmRestore(
 		return nil, restoreError(c, err)
 	case cmd.Bool("yes") && cmd.Bool("no-save"): // a damaged store must not prevent its own replacement
 		cmdline.Warn(cmd, `cannot read the current data: %v; "holdfast events" will show the effects on authentication and secrets`, err)
+		cmdline.Note(cmd, `The cluster keeps its quota; see "holdfast quota get".`)
 		return &replacement{cmd: cmd, client: c}, nil
 	case errors.As(err, new(*client.UnreachableError)):
 		return nil, restoreError(c, err)
