@@ -37,7 +37,10 @@ func fileNames(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-func TestOptionalFilesLeaveDiskReserve(t *testing.T) {
+// hugeBytes is the size of a sparse file that exceeds the free disk space.
+const hugeBytes = 15 << 40
+
+func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := clustertest.Start(t, clustertest.Config{}).Nodes[0]
 		backups := t.TempDir()
@@ -51,32 +54,40 @@ func TestOptionalFilesLeaveDiskReserve(t *testing.T) {
 		require.Len(t, n.Warnings(), 1)
 		assert.Contains(t, n.Warnings()[0], "the disk is nearly full")
 
-		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "b", Location: "file://" + backups})
-		assert.ErrorIs(t, err, node.ErrNoSpace)
-		assert.Empty(t, fileNames(t, backups))
-		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "a file in "+backups+" was not written")
+		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "a", Location: "file://" + backups})
+		require.NoError(t, err)
+		require.NoError(t, os.Truncate(filepath.Join(backups, "shard-1-t-a.tar.zst"), hugeBytes))
+		next := filepath.Join(backups, "next")
+		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "b", Location: "file://" + next})
+		assert.ErrorIs(t, err, node.ErrNoSpace, "the backups have used their share")
+		assert.Empty(t, fileNames(t, next))
 
 		snapshot, err := m.Snapshot(node.Embedder(), 0)
 		require.NoError(t, err)
 		defer snapshot.Close()
 		t.Setenv("TMPDIR", backups) // on the same file system
-		_, _, err = snapshot.CreateScratch()
-		assert.ErrorIs(t, err, node.ErrNoSpace)
+		scratch, grow, err := snapshot.CreateScratch()
+		require.NoError(t, err)
+		defer scratch.Close()
+		assert.NoError(t, grow(1<<20))
+		assert.ErrorIs(t, grow(hugeBytes), node.ErrNoSpace)
 
 		var archive bytes.Buffer
 		require.NoError(t, snapshot.WriteArchive(&archive))
 		restore, err := m.BeginRestore(node.Embedder())
 		require.NoError(t, err)
 		defer restore.Close()
-		assert.ErrorIs(t, restore.Run(t.Context(), &archive), node.ErrNoSpace)
+		assert.NoError(t, restore.Run(t.Context(), &archive))
 		assert.Empty(t, fileNames(t, filepath.Join(n.Config.DataDir, "holdfast-tmp")))
 
+		assert.ErrorIs(t, m.Disk().Check(backups, 1), node.ErrNoSpace, "other files may not use the reserve")
+		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "a file in "+backups+" was not written")
 		time.Sleep(2 * time.Minute)
 		assert.Len(t, n.Warnings(), 1, "the warning about a rejected file expires")
 	})
 }
 
-func TestScheduledSnapshotsYieldToLogExceptNewest(t *testing.T) {
+func TestScheduledSnapshotsOnNearlyFullDisk(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		c := clustertest.New(t, clustertest.Config{})
@@ -95,20 +106,39 @@ func TestScheduledSnapshotsYieldToLogExceptNewest(t *testing.T) {
 		saved := fileNames(t, dir)
 		require.Len(t, saved, 3)
 		// The oldest snapshot was named by a clock that was ahead.
-		require.NoError(t, os.Rename(filepath.Join(dir, saved[0]), filepath.Join(dir, strings.Replace(saved[0], "-2", "-3", 1))))
-		const foreign = "holdfast-19990101T000000.000Z-r1-i1-00000000.snap"
-		require.NoError(t, os.WriteFile(filepath.Join(dir, foreign), nil, 0o600))
-		kept := []string{foreign, saved[2]}
+		oldest := filepath.Join(dir, strings.Replace(saved[0], "-2", "-3", 1))
+		require.NoError(t, os.Rename(filepath.Join(dir, saved[0]), oldest))
+		foreign := filepath.Join(dir, "holdfast-19990101T000000.000Z-r1-i1-00000000.snap")
+		require.NoError(t, os.WriteFile(foreign, nil, 0o600))
+		require.NoError(t, os.Truncate(foreign, hugeBytes))
 
 		restartWithoutDiskSpace(n)
-		time.Sleep(5 * time.Second)
-		assert.Equal(t, kept, fileNames(t, dir), "no snapshot is due yet")
+		time.Sleep(time.Minute)
+		_, err := n.Member().SaveSnapshot(t.Context(), true /* beforeRestore */)
+		require.NoError(t, err)
+		kept := fileNames(t, dir)
+		require.Len(t, kept, 6, "small snapshots are still saved, and deleting them would not help the log")
+
+		require.NoError(t, os.Truncate(oldest, hugeBytes))
+		n.Config.Schedule.Retain = 0
+		restartWithoutDiskSpace(n)
+		time.Sleep(3 * time.Minute)
+		assert.Equal(t, kept, fileNames(t, dir), "the operator keeps all")
+		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "failed to save a snapshot to "+dir+": write archive: not enough disk space")
+
+		n.Config.Schedule.Retain = 10
+		n.Config.Schedule.Interval = time.Hour
+		restartWithoutDiskSpace(n)
+		time.Sleep(time.Minute)
+		newest, err := n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
+		require.NoError(t, err)
+		kept[len(kept)-1] = filepath.Base(newest.File)
+		assert.Equal(t, kept, fileNames(t, dir), "only the oldest is replaced")
 		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "were deleted early")
 
-		_, err := n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
+		require.NoError(t, os.Truncate(newest.File, hugeBytes))
+		_, err = n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
 		assert.ErrorIs(t, err, node.ErrNoSpace)
-		time.Sleep(3 * time.Minute)
-		assert.Equal(t, kept, fileNames(t, dir))
-		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "failed to save a snapshot to "+dir+": write archive: not enough disk space")
+		assert.Equal(t, kept, fileNames(t, dir), "only deleting the newest would help")
 	})
 }

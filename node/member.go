@@ -67,9 +67,11 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 		throttle:      newThrottle(joined.Replica()),
 		backups: &backup.Creator{
 			Locations: cfg.Backups,
-			WrapFile:  joined.Replica().Disk().Writer,
-			Version:   cfg.Build,
-			Log:       cfg.Log.Module("backup"),
+			Space: func(dir string, earlier func() int64) backup.Space {
+				return joined.Replica().Disk().BeginBackup(dir, earlier)
+			},
+			Version: cfg.Build,
+			Log:     cfg.Log.Module("backup"),
 		},
 		restores: &backup.Restorer{
 			Locations: cfg.Backups,
@@ -125,7 +127,7 @@ func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 	return m.propose(ctx, c, &kernel.SetQuota{Bytes: bytes})
 }
 
-// Disk returns the reserve that any file on the file system of the data directory must leave free.
+// Disk returns the reserve that limits other files on the file system of the data directory.
 func (m *Member) Disk() *DiskReserve { return m.replica.Disk() }
 
 // ID returns the member ID.

@@ -41,6 +41,7 @@ type Snapshot struct {
 	meta    archive.Meta
 	dir     string // for temporary files
 	disk    *DiskReserve
+	scratch *replica.BackupSpace // nil until CreateScratch is called
 	stopped <-chan struct{}
 	release func()
 }
@@ -83,15 +84,16 @@ func (s *Snapshot) WriteArchive(w io.Writer) error {
 
 // CreateScratch returns a file without a name, in which the state can be converted to another format. It is in the data
 // directory or, if that lacks the disk space, in the system's temporary directory. Otherwise the error wraps ErrNoSpace.
-// The caller must call grow before it adds that many bytes to the file, and stop if grow fails.
+// The caller must call grow before it adds that many bytes to the file, and stop if grow fails. A snapshot supports
+// only one such file.
 func (s *Snapshot) CreateScratch() (file *os.File, grow func(bytes int64) error, err error) {
 	needed := scratchFactor * s.LiveBytes()
 	dir := s.dir
 	if s.disk.Fits(dir, needed) != nil && replica.HasFreeSpace(os.TempDir(), needed) {
 		dir = os.TempDir()
 	}
-	grow = func(bytes int64) error { return s.disk.Check(dir, bytes) }
-	if err := grow(needed); err != nil {
+	s.scratch = s.disk.BeginBackup(dir, nil /* earlier */)
+	if err := s.scratch.Fits(needed); err != nil {
 		return nil, nil, fmt.Errorf(`converting the snapshot needs %d MiB: %w; or use "holdfast snapshot save", which needs none`,
 			needed>>20+1, err)
 	}
@@ -101,12 +103,15 @@ func (s *Snapshot) CreateScratch() (file *os.File, grow func(bytes int64) error,
 	if err := os.Remove(file.Name()); err != nil {
 		return nil, nil, errors.Join(err, file.Close())
 	}
-	return file, grow, nil
+	return file, s.scratch.Grow, nil
 }
 
 // Close releases the state. It may be called more than once.
 func (s *Snapshot) Close() error {
 	s.ExportedSnapshot = nil
+	if s.scratch != nil {
+		s.scratch.Release()
+	}
 	s.release()
 	return nil
 }
@@ -172,7 +177,9 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	m := r.member
 	began := time.Now()
 	log := r.member.node.cfg.Log
-	file, err := m.upload.receive(from, m.Disk())
+	space := m.Disk().BeginBackup(filepath.Dir(m.upload.path), nil /* earlier */)
+	defer space.Release()
+	file, err := m.upload.receive(from, space)
 	if err != nil {
 		return request.Reject(err)
 	}
@@ -202,6 +209,10 @@ func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, request
 	meta, _, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
+	}
+	// The archive is compressed, but its contents pass through the log at their full size.
+	if err := m.Disk().FitsBackup(filepath.Dir(m.upload.path), 0, func() int64 { return meta.Size }); err != nil {
+		return meta, err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, request.Reject(err)
@@ -257,12 +268,12 @@ func (u *uploadFile) open(dir string) {
 }
 
 // receive writes an upload to the file, and returns the file positioned at its start.
-func (u *uploadFile) receive(from io.Reader, disk *DiskReserve) (file *os.File, err error) {
+func (u *uploadFile) receive(from io.Reader, space *replica.BackupSpace) (file *os.File, err error) {
 	file, err = os.OpenFile(u.path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
 	}
-	_, err = io.Copy(disk.Writer(&durable.LargeWriter{File: file}, filepath.Dir(u.path)), from)
+	_, err = io.Copy(space.Writer(&durable.LargeWriter{File: file}), from)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}

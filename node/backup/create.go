@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -24,12 +25,21 @@ const (
 	Failed    = "failed"
 )
 
+// Space limits the disk space of one backup.
+type Space interface {
+	// Writer wraps the writer of a file.
+	Writer(file io.Writer) io.Writer
+	// Release is called once the files are complete or removed.
+	Release()
+}
+
 // Creator creates backups on one member, one at a time. It is safe for concurrent use.
 type Creator struct {
 	// Locations opens backup storage.
 	Locations Locations
-	// WrapFile wraps the writer of each file in a local directory, for example to limit its disk space. It may be nil.
-	WrapFile func(file io.Writer, dir string) io.Writer
+	// Space returns the disk space for a backup in a local directory. earlier returns the size of the earlier backups,
+	// which may be slow. If Space is nil, there is no limit.
+	Space func(dir string, earlier func() int64) Space
 	// Version is the program version recorded in manifests.
 	Version string
 	// Log receives warnings for the operator. It may be nil.
@@ -165,8 +175,10 @@ func (b *Creator) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	if local, ok := s.(*directory); ok && b.WrapFile != nil {
-		s = wrappedDirectory{directory: local, wrap: b.WrapFile}
+	if local, ok := s.(*directory); ok && b.Space != nil {
+		space := b.Space(filepath.Join(local.root.Name(), local.path), func() int64 { return local.backupBytes(ctx) })
+		defer space.Release()
+		s = limitedDirectory{directory: local, space: space}
 	}
 	v, err := view(ctx)
 	if err != nil {

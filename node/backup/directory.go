@@ -265,16 +265,27 @@ func describeFile(files fs.FS, name string, walkErr error) File {
 // Close closes the root.
 func (d *directory) Close() error { return d.root.Close() }
 
-// wrappedDirectory is a directory that passes the writer of each file through Creator.WrapFile.
-type wrappedDirectory struct {
+// backupBytes returns the size of the table backups under the allowed directory that contains d, because each backup may
+// have a subdirectory of its own.
+func (d *directory) backupBytes(ctx context.Context) (bytes int64) {
+	top := directory{root: d.root, path: "."}
+	shards, _ := top.Find(ctx, shardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
+	for _, shard := range shards {
+		bytes += shard.Size
+	}
+	return bytes
+}
+
+// limitedDirectory is a directory whose new files are limited by a Space.
+type limitedDirectory struct {
 	*directory
-	wrap func(file io.Writer, dir string) io.Writer
+	space Space
 }
 
 // Create implements Storage.
-func (d wrappedDirectory) Create(ctx context.Context, name string, write func(io.Writer) error) error {
+func (d limitedDirectory) Create(ctx context.Context, name string, write func(io.Writer) error) error {
 	return d.directory.Create(ctx, name, func(file io.Writer) error {
-		return write(d.wrap(file, filepath.Join(d.root.Name(), d.path)))
+		return write(d.space.Writer(file))
 	})
 }
 

@@ -8,13 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"holdfast/internal/logs"
@@ -92,7 +92,7 @@ type Schedule struct {
 	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
-	// evicted is when freeSpace last deleted a snapshot.
+	// evicted is when evict last deleted a snapshot.
 	evicted atomic.Pointer[time.Time]
 	// savedWithoutAuth is set if authentication is disabled in the last snapshot that this member saved.
 	savedWithoutAuth atomic.Bool
@@ -161,7 +161,7 @@ func (s *Schedule) Warnings() (warnings []string) {
 	}
 	if at := s.evicted.Load(); at != nil && time.Since(*at) < max(2*s.interval(), minEvictionWarning) {
 		warnings = append(warnings, fmt.Sprintf(
-			"old snapshots in %s were deleted early to leave disk space for the Raft log; lower --snapshot-retain, or move --snapshot-location to another file system",
+			"old snapshots in %s were deleted early for lack of disk space; lower --snapshot-retain, or move --snapshot-location to a larger file system",
 			s.cfg.Location))
 	}
 	return warnings
@@ -200,7 +200,7 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.saveIfAuthEnabled(ctx)
 			s.onTick(ctx)
 		case <-s.replica.Disk().Short():
-			s.freeSpace(ctx)
+			s.evictForLog(ctx)
 		}
 	}
 }
@@ -279,7 +279,6 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	} else {
 		s.pruneErr.Store(nil)
 	}
-	s.freeSpace(ctx)
 	if err := s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time); err != nil {
 		return err
 	}
@@ -311,8 +310,6 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	prefix := scheduledPrefix
 	if beforeRestore {
 		prefix = BeforeRestorePrefix
-	} else {
-		s.freeSpace(ctx)
 	}
 	select {
 	case s.saving <- struct{}{}:
@@ -327,9 +324,10 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
 
-	// The older snapshots may be needed now, so this one must not displace them, or take the space of the upload.
-	if beforeRestore && s.cfg.Dir != "" {
-		if err := s.replica.Disk().Fits(s.cfg.Dir, 2*int64(s.replica.SnapshotBytes())); err != nil {
+	// The older snapshots may be needed now, so this one must not cause a shortage that deletes them, or take the space
+	// of the upload.
+	if disk := s.replica.Disk(); beforeRestore && s.cfg.Dir != "" && disk.Fits(s.cfg.Dir, 0) == nil {
+		if err := disk.Fits(s.cfg.Dir, 2*int64(s.replica.SnapshotBytes())); err != nil {
 			return saved, err
 		}
 	}
@@ -340,12 +338,11 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
 	revision := state.V3().Keys.Revision()
 	name := fmt.Sprintf("%s%s-r%d-i%d%s", prefix, meta.Time.Format(TimeLayout), revision, meta.Index, s.nameSuffix())
-	err = storage.Create(ctx, name, func(w io.Writer) error {
-		if s.cfg.Dir != "" {
-			w = s.replica.Disk().Writer(w, s.cfg.Dir)
-		}
-		return archive.Write(w, state.Snapshot, meta, ctx.Done())
-	})
+	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
+	err = s.create(ctx, storage, name, write)
+	if errors.Is(err, replica.ErrNoSpace) && !beforeRestore && s.evictFor(ctx, write) {
+		err = s.create(ctx, storage, name, write)
+	}
 	if err != nil {
 		return saved, err
 	}
@@ -358,6 +355,24 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	}
 	s.cfg.Log.Infof("saved and verified snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
 	return s.describe(backup.File{Name: name, Size: size})
+}
+
+// create writes a file. The error wraps replica.ErrNoSpace if a directory lacks the disk space.
+func (s *Schedule) create(ctx context.Context, storage backup.Storage, name string, write func(io.Writer) error) error {
+	if s.cfg.Dir == "" {
+		return storage.Create(ctx, name, write)
+	}
+	earlier, err := s.findOwn(ctx, storage)
+	if err != nil {
+		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err) // which must not prevent a new one
+	}
+	space := s.replica.Disk().BeginBackup(s.cfg.Dir, func() int64 { return totalBytes(earlier) })
+	defer space.Release()
+	err = storage.Create(ctx, name, func(w io.Writer) error { return write(space.Writer(w)) })
+	if errors.Is(err, syscall.ENOSPC) {
+		return fmt.Errorf("%w: %w; delete other files on that file system, or enlarge it", replica.ErrNoSpace, err)
+	}
+	return err
 }
 
 // verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes.
@@ -413,6 +428,11 @@ func (s *Schedule) find(
 	return found, nil
 }
 
+// findOwn returns the snapshots of the current lineage, oldest first. No others are ever deleted.
+func (s *Schedule) findOwn(ctx context.Context, storage backup.Storage) ([]replica.SavedSnapshot, error) {
+	return s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
+}
+
 // List returns the newest MaxListed snapshots of this cluster that match a filter, oldest first.
 func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]replica.SavedSnapshot, error) {
 	storage, err := s.cfg.Open(ctx, "")
@@ -424,99 +444,4 @@ func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]r
 	}
 	found, err := s.find(ctx, storage, filter)
 	return found[max(0, len(found)-MaxListed):], errors.Join(err, storage.Close())
-}
-
-// expendable returns the snapshots that precede the newest keep scheduled ones, except those that can undo a recent restore.
-// It modifies found, which must be sorted.
-func expendable(found []replica.SavedSnapshot, keep int) []replica.SavedSnapshot {
-	for ; len(found) > 0 && keep > 0; found = found[:len(found)-1] {
-		if !found[len(found)-1].BeforeRestore {
-			keep--
-		}
-	}
-	return slices.DeleteFunc(found, func(s replica.SavedSnapshot) bool { return s.BeforeRestore && time.Since(s.Time) < undoPeriod })
-}
-
-// prune deletes this cluster's snapshots beyond the largest retention count of any member, because the members may share
-// the location. It ignores snapshots that follow newest, which may not have been verified yet.
-func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err error) {
-	if s.cfg.Retain == 0 {
-		return nil
-	}
-	storage, err := s.cfg.Open(ctx, "")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
-	if err != nil {
-		return err
-	}
-	found = slices.DeleteFunc(found, func(saved replica.SavedSnapshot) bool { return saved.Compare(newest) > 0 })
-	retain := s.cfg.Retain
-	_, _, published := s.replica.Cluster()
-	for _, member := range published {
-		retain = max(retain, member.SnapshotRetain)
-	}
-	var lastErr error
-	for _, saved := range expendable(found, retain) {
-		name := path.Base(saved.File)
-		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
-		}
-	}
-	return lastErr
-}
-
-// freeSpace deletes this cluster's oldest snapshots if they share a file system with the log, until the log has its
-// reserve and one more snapshot fits, whether a scheduled one or the upload of a restore. It never deletes the newest
-// snapshot, because the next one may fail.
-func (s *Schedule) freeSpace(ctx context.Context) {
-	if s.cfg.Dir == "" {
-		return
-	}
-	select {
-	case s.saving <- struct{}{}: // the newest snapshot must have been verified
-		defer func() { <-s.saving }()
-	case <-ctx.Done():
-		return
-	}
-	if err := s.evict(ctx); err != nil && ctx.Err() == nil {
-		s.cfg.Log.WarnRecurring("cannot free disk space in "+s.cfg.Location, err)
-	}
-}
-
-// evict implements freeSpace.
-func (s *Schedule) evict(ctx context.Context) (err error) {
-	needed := int64(s.replica.SnapshotBytes())
-	if s.cfg.Retain == 0 {
-		needed = 0 // only the log takes precedence over the instruction to keep all snapshots
-	}
-	fits := func(bytes int64) bool { return s.replica.Disk().Fits(s.cfg.Dir, bytes) == nil }
-	if fits(needed) {
-		return nil
-	}
-	storage, err := s.cfg.Open(ctx, "")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
-	found = expendable(found, 1)
-	var deletable int64
-	for _, saved := range found {
-		deletable += saved.Bytes
-	}
-	if !fits(needed - deletable) {
-		needed = 0 // another snapshot would not fit anyway
-	}
-	for ; len(found) > 0 && !fits(needed); found = found[1:] {
-		if removeErr := storage.Remove(ctx, path.Base(found[0].File)); removeErr != nil {
-			err = removeErr // continue, so that one undeletable file does not block the others
-			continue
-		}
-		s.evicted.Store(new(time.Now()))
-		s.cfg.Log.Infof("deleted snapshot %s to leave disk space for the Raft log", found[0].File)
-	}
-	return err
 }

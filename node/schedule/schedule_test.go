@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"io/fs"
 	"testing"
 	"time"
 
@@ -25,5 +26,37 @@ func TestCopiesBeforeRestoreExpireWithScheduledSnapshots(t *testing.T) {
 			got += saved.File
 		}
 		assert.Equal(t, want, got, "keep %d", keep)
+	}
+}
+
+func TestSnapshotsAreDeletedEarlyOnlyIfThatHelps(t *testing.T) {
+	for name, tt := range map[string]struct {
+		missing     int64
+		undeletable string
+		want        string
+	}{
+		"no shortage":              {missing: 0, want: ""},
+		"one is enough":            {missing: 10, want: "a"},
+		"all but the newest":       {missing: 30, want: "abc"},
+		"out of reach":             {missing: 31, want: ""},
+		"another file is enough":   {missing: 10, undeletable: "a", want: "b"},
+		"the others are too small": {missing: 30, undeletable: "a", want: ""},
+	} {
+		found := []replica.SavedSnapshot{{File: "undo", Bytes: 10, Time: time.Now(), BeforeRestore: true}}
+		for _, file := range []string{"a", "b", "c", "d"} {
+			found = append(found, replica.SavedSnapshot{File: file, Bytes: 10})
+		}
+		limit := totalBytes(found) - tt.missing
+		enough := func(freed, existing int64) bool { return existing-freed <= limit }
+		got := ""
+		err := deleteOldest(found, enough, func(file string) error {
+			if file == tt.undeletable {
+				return fs.ErrPermission
+			}
+			got += file
+			return nil
+		})
+		assert.Equal(t, tt.want, got, name)
+		assert.Equal(t, tt.undeletable != "", err != nil, name)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,14 +24,14 @@ const (
 	// logFactor is the peak size of the log as a multiple of the snapshot threshold. The log grows by up to a half while
 	// the member waits for its turn, and further while it writes the snapshot.
 	logFactor = 2
-	// writerCheckBytes is how much a [DiskReserve.Writer] writes between two checks.
+	// writerCheckBytes is how much a [BackupSpace.Writer] writes between two checks.
 	writerCheckBytes = 256 << 10
 	// rejectionWarningTime is how long a rejected file is reported.
 	rejectionWarningTime = time.Minute
 )
 
 // DiskReserve keeps disk space free for the log and the Raft snapshots, because a member exits if its log cannot grow.
-// Every other file of the member must be written with [DiskReserve.Check] or [DiskReserve.Writer]. The reserve follows
+// Every other file of the member must be written with [DiskReserve.Check] or a [BackupSpace]. The reserve follows
 // the current size of the state. Nothing is reserved on a platform that does not report free space.
 //
 // Its methods are safe for concurrent use.
@@ -44,6 +46,8 @@ type DiskReserve struct {
 	foundShort chan struct{}
 
 	saving atomic.Pointer[savingSnapshot] // nil unless raft is writing a snapshot
+	// borrowed is the space on the log's file system that open BackupSpaces have used.
+	borrowed atomic.Int64
 }
 
 // rejectedFile is the most recent failure of [DiskReserve.Check].
@@ -119,13 +123,38 @@ func (d *DiskReserve) stateBytes() uint64 {
 }
 
 // Fits returns an error that wraps [ErrNoSpace] if writing this many bytes in dir would reduce the free space of the
-// log's file system below the reserve. It returns nil for a directory on any other file system.
+// log's file system below the reserve. It returns nil for a directory on any other file system. The space of unfinished
+// backups counts as free, so that nothing is deleted for the sake of a file that may be discarded.
 func (d *DiskReserve) Fits(dir string, bytes int64) error {
-	before, known := readFileSystem(d.cfg.Dir)
-	if !known {
+	return d.leaves(dir, bytes-d.borrowed.Load(), math.MaxUint64)
+}
+
+// FitsBackup is like [DiskReserve.Fits] for a backup, which may use a part of the reserve, because a nearly full disk is
+// when a backup is needed. It must leave space for one Raft snapshot, and as much again as the backups use, so that
+// they cannot fill the disk over time. existing returns their size without the new bytes. It is called only if space is
+// short.
+func (d *DiskReserve) FitsBackup(dir string, bytes int64, existing func() int64) error {
+	bytes += writerCheckBytes
+	if d.leaves(dir, bytes, math.MaxUint64) == nil {
 		return nil
 	}
-	if target, known := readFileSystem(dir); !known || !target.sharesSpace(before) {
+	return d.leaves(dir, bytes, d.stateBytes()+checkBytes+uint64(max(existing()+bytes, 0)))
+}
+
+// sharedFileSystem returns the log's file system, and whether files in dir are known to use its space.
+func (d *DiskReserve) sharedFileSystem(dir string) (_ fileSystem, shared bool) {
+	log, known := readFileSystem(d.cfg.Dir)
+	if !known {
+		return log, false
+	}
+	target, known := readFileSystem(dir)
+	return log, known && target.sharesSpace(log)
+}
+
+// leaves checks that writing this many bytes in dir leaves the reserve free, or maxReserve if that is less.
+func (d *DiskReserve) leaves(dir string, bytes int64, maxReserve uint64) error {
+	before, shared := d.sharedFileSystem(dir)
+	if !shared {
 		return nil
 	}
 	stateBytes := d.stateBytes()
@@ -134,7 +163,7 @@ func (d *DiskReserve) Fits(dir string, bytes int64) error {
 	}
 
 	used := diskUsage{log: d.stores.log.BytesSince(0), snapshots: d.stores.snapshots.DiskBytes()}
-	reserve := d.cfg.reserveBytes(stateBytes, used)
+	reserve := min(d.cfg.reserveBytes(stateBytes, used), maxReserve)
 	// If an old snapshot was deleted in the meantime, its space was counted neither as free nor as used.
 	after, _ := readFileSystem(d.cfg.Dir)
 	free := max(before.free, after.free, 0)
@@ -154,29 +183,69 @@ func (d *DiskReserve) Check(dir string, bytes int64) error {
 	return err
 }
 
-// Writer wraps the writer of a file in dir. A write fails with the error of [DiskReserve.Check] before it would use the
-// reserve. The caller must then remove the file.
-func (d *DiskReserve) Writer(file io.Writer, dir string) io.Writer {
-	return &checkedWriter{reserve: d, file: file, dir: dir}
+// BackupSpace applies [DiskReserve.FitsBackup] to the files of one backup while they are written. After an error, the
+// caller must remove the files. It is not safe for concurrent use.
+type BackupSpace struct {
+	reserve *DiskReserve
+	dir     string
+	shared  bool
+	earlier func() int64
+	written int64
 }
 
+// BeginBackup returns the space for a backup in dir. The caller must release it once the files are complete or removed.
+// earlier returns the size of the earlier backups, and is called at most once. It is nil for a temporary file.
+func (d *DiskReserve) BeginBackup(dir string, earlier func() int64) *BackupSpace {
+	if earlier == nil {
+		earlier = func() int64 { return 0 }
+	}
+	_, shared := d.sharedFileSystem(dir)
+	return &BackupSpace{reserve: d, dir: dir, shared: shared, earlier: sync.OnceValue(earlier)}
+}
+
+// Fits returns an error that wraps [ErrNoSpace] if the backup may not grow by this many bytes.
+func (b *BackupSpace) Fits(bytes int64) error {
+	return b.reserve.FitsBackup(b.dir, bytes, func() int64 { return b.earlier() + b.written })
+}
+
+// Grow is like [BackupSpace.Fits], but for a write that is about to happen.
+func (b *BackupSpace) Grow(bytes int64) error {
+	if err := b.Fits(bytes); err != nil {
+		return err
+	}
+	b.add(bytes)
+	return nil
+}
+
+func (b *BackupSpace) add(bytes int64) {
+	b.written += bytes
+	if b.shared {
+		b.reserve.borrowed.Add(bytes)
+	}
+}
+
+// Release ends the backup. It may be called more than once.
+func (b *BackupSpace) Release() { b.add(-b.written) }
+
+// Writer wraps the writer of one of the backup's files, so that it fails with the error of [BackupSpace.Fits].
+func (b *BackupSpace) Writer(file io.Writer) io.Writer { return &checkedWriter{space: b, file: file} }
+
 type checkedWriter struct {
-	reserve *DiskReserve
+	space   *BackupSpace
 	file    io.Writer
-	dir     string
 	allowed int // the bytes that the last check still covers
 }
 
 // Write implements io.Writer.
 func (w *checkedWriter) Write(p []byte) (int, error) {
 	if len(p) > w.allowed {
-		bytes := max(len(p), writerCheckBytes)
-		if err := w.reserve.Check(w.dir, int64(bytes)); err != nil {
+		if err := w.space.Fits(int64(len(p))); err != nil {
 			return 0, err
 		}
-		w.allowed = bytes
+		w.allowed = len(p) + writerCheckBytes
 	}
 	w.allowed -= len(p)
+	w.space.add(int64(len(p)))
 	return w.file.Write(p)
 }
 

@@ -40,6 +40,20 @@ func TestOnlyFileSystemsWithCommonSpaceShareReserve(t *testing.T) {
 	assert.False(t, fileSystem{device: 1}.sharesSpace(fileSystem{device: 2}), "two full disks")
 }
 
+func TestUnfinishedBackupCausesNoShortage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disk := newCluster(t, 1, nil).live[0].disk
+		const huge = 1 << 55
+		space := disk.BeginBackup(disk.cfg.Dir, nil)
+		require.ErrorIs(t, space.Grow(huge), ErrNoSpace)
+		space.add(huge)
+		assert.NoError(t, disk.Fits(disk.cfg.Dir, huge))
+		assert.ErrorIs(t, space.Fits(huge), ErrNoSpace, "backups are limited by the actual free space")
+		space.Release()
+		assert.ErrorIs(t, disk.Fits(disk.cfg.Dir, huge), ErrNoSpace)
+	})
+}
+
 func TestFastWritesDoNotWaitForSnapshotCheck(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) {
