@@ -62,8 +62,8 @@ func (n *Node) Stats() Stats {
 		s.Promotions, s.FailedPromotions = m.promotions.load()
 		s.Snapshots = m.downloads.load()
 		s.WriteCost = m.throttle.load()
-		s.LastBackup = m.replica.LastSuccess(replica.TableBackup)
-		s.LastSnapshot = m.replica.LastSuccess(replica.ScheduledSnapshot)
+		s.LastBackup, _ = m.replica.LastSuccess(replica.TableBackup)
+		s.LastSnapshot, _ = m.replica.LastSuccess(replica.ScheduledSnapshot)
 		if m.schedule != nil {
 			s.SnapshotInterval = n.cfg.Schedule.Interval
 		}

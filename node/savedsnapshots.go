@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
 	"holdfast/node/schedule"
 	"holdfast/transport/latency"
@@ -43,9 +45,18 @@ func (n *Node) localSnapshots(ctx context.Context, f SnapshotFilter) ([]replica.
 	return m.schedule.List(ctx, f)
 }
 
-// SavedSnapshots returns this cluster's snapshots, oldest first, and an error for each member that failed to list them.
-// It queries every member for its newest [schedule.MaxListed] snapshots, because a directory need not be shared. It
-// needs no leader, and checks no permissions.
+// SnapshotLineages returns the lineages that this cluster was recovered from, oldest first, followed by the current one.
+// They are abbreviated as in a [SavedSnapshot].
+func (m *Member) SnapshotLineages() (lineages []string) {
+	for _, recovery := range m.Applied().Recoveries {
+		lineages = append(lineages, schedule.LineageName(recovery.From))
+	}
+	return append(lineages, schedule.LineageName(m.Identity().Lineage))
+}
+
+// SavedSnapshots returns the snapshots that match a filter, and an error for each member that failed to list them. The
+// oldest comes first, except that unrelated lineages precede all others. It queries every member (see
+// [schedule.Schedule.List]), because a directory need not be shared. It needs no leader, and checks no permissions.
 func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []SavedSnapshot, failures []error) {
 	ctx, cancel := latency.WithTimeout(ctx, snapshotListTimeout)
 	defer cancel()
@@ -70,7 +81,15 @@ func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []
 	for i := range saved {
 		saved[i].Members = slices.Sorted(slices.Values(readers[saved[i].File]))
 	}
-	slices.SortFunc(saved, func(a, b SavedSnapshot) int { return a.Compare(b.SavedSnapshot) })
+	// Clocks may be wrong, so times decide only where neither the recoveries nor the log indices do.
+	lineages := m.SnapshotLineages()
+	slices.SortFunc(saved, func(a, b SavedSnapshot) int {
+		byLineage := cmp.Compare(slices.Index(lineages, a.Lineage), slices.Index(lineages, b.Lineage))
+		return cmp.Or(byLineage, a.Time.Compare(b.Time), cmp.Compare(a.File, b.File))
+	})
+	backup.SortByPosition(saved, func(s SavedSnapshot) backup.Position {
+		return backup.Position{Lineage: s.Lineage, Index: uint64(s.Index)}
+	})
 	return saved, failures
 }
 

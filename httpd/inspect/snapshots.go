@@ -19,7 +19,9 @@ import (
 type Snapshots struct {
 	// Schedule is the responding member's schedule, or nil if it has none.
 	Schedule *Schedule `json:"schedule,omitempty"`
-	// Snapshots holds the snapshots of all members, oldest first.
+	// Lineage is the cluster's current lineage, abbreviated as in a Snapshot.
+	Lineage string `json:"lineage"`
+	// Snapshots holds the snapshots of all members and lineages, oldest first. The current lineage comes last.
 	Snapshots []Snapshot `json:"snapshots"`
 	// Warnings describes the members whose snapshots are missing from the list.
 	Warnings []string `json:"warnings,omitempty"`
@@ -38,6 +40,8 @@ type Snapshot struct {
 	// File is a URL in a bucket, or an absolute path on the machines of Members.
 	File    string   `json:"file"`
 	Members []string `json:"members,omitempty"`
+	// Lineage identifies the cluster that saved the snapshot. It changes with a recovery or an offline restore.
+	Lineage string `json:"lineage"`
 	// Time is when the state was copied, and Revision is its v3 revision.
 	Time     time.Time `json:"time"`
 	Revision int64     `json:"revision,string"`
@@ -45,7 +49,7 @@ type Snapshot struct {
 }
 
 func snapshotOf(saved node.SavedSnapshot) Snapshot {
-	s := Snapshot{File: saved.File, Time: saved.Time, Revision: saved.Revision, Bytes: saved.Bytes}
+	s := Snapshot{File: saved.File, Lineage: saved.Lineage, Time: saved.Time, Revision: saved.Revision, Bytes: saved.Bytes}
 	if !saved.InBucket {
 		s.Members = saved.Members
 	}
@@ -86,7 +90,8 @@ func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	defer h.snapshotLists.Release()
-	response := Snapshots{Snapshots: []Snapshot{}}
+	lineages := r.Member.SnapshotLineages()
+	response := Snapshots{Lineage: lineages[len(lineages)-1], Snapshots: []Snapshot{}}
 	if cfg := h.node.SnapshotSchedule(); cfg.Location != "" {
 		response.Schedule = &Schedule{Location: cfg.Location, IntervalMillis: cfg.Interval.Milliseconds(), Retain: cfg.Retain}
 	}
@@ -117,14 +122,16 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 // snapshotAdvice explains how to restore keys from the newest snapshot that is not later than a moment. flags select the
 // keys. Only the root role may receive the result.
 func snapshotAdvice(ctx context.Context, m *node.Member, flags string, to moment) string {
-	saved, failures := m.SavedSnapshots(ctx, node.SnapshotFilter{MaxTime: to.time, MaxRevision: to.revision})
+	// Another cluster may share the location, and its data must not be suggested.
+	filter := node.SnapshotFilter{MaxTime: to.time, MaxRevision: to.revision, Lineages: m.SnapshotLineages()}
+	saved, failures := m.SavedSnapshots(ctx, filter)
 	var text strings.Builder
 	for _, err := range failures {
 		fmt.Fprintf(&text, "%v; ", err)
 	}
 	command := "holdfast import --v3 " + flags
 	if len(saved) == 0 {
-		fmt.Fprintf(&text, "no scheduled snapshot from that point or earlier was found; if you have another snapshot, run: %s FILE", command)
+		fmt.Fprintf(&text, `no scheduled snapshot from that point or earlier was found for this cluster; if you have another snapshot (see "holdfast snapshot list"), run: %s FILE`, command)
 		return text.String()
 	}
 	if !to.time.IsZero() && !slices.IsSortedFunc(saved, func(a, b node.SavedSnapshot) int { return a.Time.Compare(b.Time) }) {

@@ -1031,13 +1031,14 @@ paths:
       x-permission: root
       responses:
         "200":
-          description: The newest 500 snapshots of each member, oldest first.
+          description: The newest 500 snapshots of each member and lineage, oldest first. The current lineage comes last.
           content:
             application/json:
               schema:
                 type: object
-                required: [snapshots]
+                required: [lineage, snapshots]
                 properties:
+                  lineage: {type: string, description: The cluster's current lineage.}
                   schedule:
                     type: object
                     description: The responding member's schedule. Omitted if it has none.
@@ -2085,8 +2086,9 @@ components:
         lease: {$ref: "#/components/schemas/InspectedLease"}
     SavedSnapshot:
       type: object
-      required: [file, time, revision, bytes]
+      required: [lineage, file, time, revision, bytes]
       properties:
+        lineage: {type: string, description: Identifies the cluster that saved the snapshot. It changes with a recovery or an offline restore.}
         file: {type: string, description: "A URL in a bucket, or an absolute path."}
         members: {type: array, description: The members whose machines have the file. Omitted for a bucket., items: {type: string}}
         time: {type: string, format: date-time}

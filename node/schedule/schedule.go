@@ -3,6 +3,7 @@ package schedule
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -47,7 +48,7 @@ const (
 	BeforeRestorePrefix = "before-restore-"
 	scheduledPrefix     = "holdfast-"
 
-	// MaxListed is the maximum number of snapshots that [Schedule.List] returns.
+	// MaxListed is the maximum number of snapshots of one lineage that [Schedule.List] returns.
 	MaxListed = 500
 )
 
@@ -66,6 +67,9 @@ func PositionOf(name string) backup.Position {
 	index, _ := strconv.ParseUint(match[3], 10, 64) // an index that is out of range sorts last
 	return backup.Position{Lineage: match[4], Index: index}
 }
+
+// LineageName returns the abbreviation of a lineage in the names of snapshots.
+func LineageName(lineage kernel.Lineage) string { return hex.EncodeToString(lineage[:4]) }
 
 // Config configures a schedule. All fields are required.
 type Config struct {
@@ -131,7 +135,10 @@ func (s *Schedule) grace() time.Duration { return min(max(s.interval(), minGrace
 func (s *Schedule) lastSuccess() success {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	recorded := s.replica.LastSuccess(replica.ScheduledSnapshot)
+	recorded, inLineage := s.replica.LastSuccess(replica.ScheduledSnapshot)
+	if !inLineage {
+		recorded = time.Time{} // each lineage begins with a snapshot
+	}
 	now := time.Now()
 	switch {
 	case s.last == nil:
@@ -179,7 +186,7 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 		}
 		return ""
 	}
-	// After a restore or a long downtime, the leader needs a moment to save the snapshot that is due.
+	// After a long downtime, the leader needs a moment to save the snapshot that is due.
 	hadTime := saveFailed || time.Since(s.started) > min(s.grace(), maxRetryPause)
 	if hadTime && time.Since(last.at)-s.grace() > s.interval() {
 		return "the last snapshot was saved at " + last.recorded.Format(time.RFC3339)
@@ -337,7 +344,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	}
 	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
 	revision := state.V3().Keys.Revision()
-	name := fmt.Sprintf("%s%s-r%d-i%d%s", prefix, meta.Time.Format(TimeLayout), revision, meta.Index, s.nameSuffix())
+	name := fmt.Sprintf("%s%s-r%d-i%d-%s%s", prefix, meta.Time.Format(TimeLayout), revision, meta.Index, s.lineage(), Suffix)
 	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
 	err = s.create(ctx, storage, name, write)
 	if errors.Is(err, replica.ErrNoSpace) && !beforeRestore && s.evictFor(ctx, write) {
@@ -386,11 +393,7 @@ func verify(ctx context.Context, storage backup.Storage, name string) (int64, er
 	return math.MaxInt64 - counter.N, errors.Join(err, f.Close())
 }
 
-// nameSuffix returns the end of the names of this cluster's snapshots.
-func (s *Schedule) nameSuffix() string {
-	lineage := s.replica.Identity().Lineage
-	return fmt.Sprintf("-%x%s", lineage[:4], Suffix)
-}
+func (s *Schedule) lineage() string { return LineageName(s.replica.Identity().Lineage) }
 
 // describe parses the name of a snapshot, which avoids reading the file.
 func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
@@ -403,6 +406,7 @@ func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
 	return replica.SavedSnapshot{
 		File:          strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
 		InBucket:      s.cfg.Dir == "",
+		Lineage:       match[4],
 		Time:          taken,
 		Index:         kernel.LogIndex(PositionOf(f.Name).Index),
 		Revision:      revision,
@@ -411,11 +415,11 @@ func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
 	}, errors.Join(timeErr, revisionErr)
 }
 
-// find returns this cluster's snapshots that match a filter, oldest first. It ignores all other files.
+// find returns the snapshots that match a filter, oldest first within each lineage. It ignores all other files.
 func (s *Schedule) find(
 	ctx context.Context, storage backup.Storage, filter replica.SnapshotFilter,
 ) (found []replica.SavedSnapshot, _ error) {
-	files, err := storage.Find(ctx, s.nameSuffix(), false /* recursive */)
+	files, err := storage.Find(ctx, Suffix, false /* recursive */)
 	if err != nil {
 		return nil, err
 	}
@@ -430,10 +434,10 @@ func (s *Schedule) find(
 
 // findOwn returns the snapshots of the current lineage, oldest first. No others are ever deleted.
 func (s *Schedule) findOwn(ctx context.Context, storage backup.Storage) ([]replica.SavedSnapshot, error) {
-	return s.find(ctx, storage, replica.SnapshotFilter{WithBeforeRestore: true})
+	return s.find(ctx, storage, replica.SnapshotFilter{Lineages: []string{s.lineage()}, WithBeforeRestore: true})
 }
 
-// List returns the newest MaxListed snapshots of this cluster that match a filter, oldest first.
+// List returns the newest MaxListed snapshots of each lineage that match a filter, in no particular order.
 func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]replica.SavedSnapshot, error) {
 	storage, err := s.cfg.Open(ctx, "")
 	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) {
@@ -443,5 +447,13 @@ func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]r
 		return nil, err
 	}
 	found, err := s.find(ctx, storage, filter)
-	return found[max(0, len(found)-MaxListed):], errors.Join(err, storage.Close())
+	var listed []replica.SavedSnapshot
+	counts := map[string]int{}
+	for _, saved := range slices.Backward(found) {
+		counts[saved.Lineage]++
+		if counts[saved.Lineage] <= MaxListed {
+			listed = append(listed, saved)
+		}
+	}
+	return listed, errors.Join(err, storage.Close())
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"holdfast/kernel"
@@ -15,6 +16,8 @@ type SavedSnapshot struct {
 	// File is an absolute path or, if InBucket is set, a URL.
 	File     string
 	InBucket bool
+	// Lineage is the abbreviated lineage of the cluster that saved the snapshot.
+	Lineage string
 	// Time is when the state was copied. Index and Revision are its log index and its v3 revision.
 	Time     time.Time
 	Index    kernel.LogIndex
@@ -24,7 +27,7 @@ type SavedSnapshot struct {
 	BeforeRestore bool
 }
 
-// Compare orders the snapshots of a cluster from the oldest to the newest. A time may be wrong, so it only orders copies of
+// Compare orders the snapshots of one lineage from the oldest to the newest. A time may be wrong, so it only orders copies of
 // the same state.
 func (s SavedSnapshot) Compare(other SavedSnapshot) int {
 	return cmp.Or(cmp.Compare(s.Index, other.Index), s.Time.Compare(other.Time), cmp.Compare(s.File, other.File))
@@ -34,6 +37,8 @@ func (s SavedSnapshot) Compare(other SavedSnapshot) int {
 type SnapshotFilter struct {
 	MaxTime     time.Time
 	MaxRevision int64
+	// Lineages holds the accepted values of [SavedSnapshot.Lineage].
+	Lineages []string
 	// WithBeforeRestore also selects the snapshots that were saved before a restore. Otherwise they are left out, so that
 	// no advice offers the data that an operator chose to replace.
 	WithBeforeRestore bool
@@ -42,6 +47,9 @@ type SnapshotFilter struct {
 // Matches reports whether the filter selects a snapshot.
 func (f SnapshotFilter) Matches(s SavedSnapshot) bool {
 	if s.BeforeRestore && !f.WithBeforeRestore {
+		return false
+	}
+	if len(f.Lineages) > 0 && !slices.Contains(f.Lineages, s.Lineage) {
 		return false
 	}
 	if f.MaxRevision != 0 && s.Revision > f.MaxRevision {

@@ -214,15 +214,19 @@ const (
 	ScheduledSnapshot Task = "last-snapshot"
 )
 
-// LastSuccess returns when a task last succeeded on any member, or the zero time.
-func (r *Replica) LastSuccess(task Task) time.Time {
-	at, _ := time.Parse(time.RFC3339Nano, r.Applied().Label(0, string(task))) // a missing label yields the zero time
-	return at
+// LastSuccess returns when a task last succeeded on any member, or the zero time. inLineage reports whether that was in
+// the current lineage, rather than before a recovery or an offline restore.
+func (r *Replica) LastSuccess(task Task) (at time.Time, inLineage bool) {
+	view := r.Applied()
+	text, lineage, _ := strings.Cut(view.Label(0, string(task)), " ")
+	at, _ = time.Parse(time.RFC3339Nano, text) // a missing label yields the zero time
+	return at, lineage == view.Lineage.String()
 }
 
 // RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
 func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
-	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
+	value := at.UTC().Format(time.RFC3339Nano) + " " + r.Applied().Lineage.String()
+	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: value}
 	err := proposalError(r.Propose(ctx, Internal(), label))
 	if err != nil {
 		return fmt.Errorf("record %s: %w", task, err)

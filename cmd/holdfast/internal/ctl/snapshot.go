@@ -281,7 +281,9 @@ func snapshotListCommand() *cli.Command {
 	return &cli.Command{
 		Name: "list", Usage: "list the scheduled snapshots, or the snapshots in a directory or bucket", ArgsUsage: "[LOCATION]",
 		Description: "Without LOCATION, this lists the scheduled snapshots of all members, and requires the root role.\n" +
-			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.",
+			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.\n\n" +
+			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +
+			"cluster. This cluster never deletes its snapshots.",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Present() {
 				return snapshotListLocation(ctx, cmd)
@@ -330,11 +332,15 @@ func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Clie
 	}
 	var text strings.Builder
 	table := newTable(&text, listingColumnGap)
-	fmt.Fprintln(table, "TIME\tREVISION\tSIZE\tMEMBERS\tFILE")
+	fmt.Fprintln(table, "TIME\tLINEAGE\tREVISION\tSIZE\tMEMBERS\tFILE")
 	for _, s := range list.Snapshots {
 		members := cmp.Or(printableKey(strings.Join(s.Members, ",")), "-")
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n",
-			s.Time.Local().Format(time.DateTime), s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
+		lineage := printableKey(s.Lineage)
+		if s.Lineage != list.Lineage {
+			lineage += " (other)"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n",
+			s.Time.Local().Format(time.DateTime), lineage, s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return printTextOrJSON(cmd, list, text.String())
