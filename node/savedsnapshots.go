@@ -20,6 +20,9 @@ const snapshotListTimeout = 3 * time.Second
 // ErrNoSchedule means that a member has no location for scheduled snapshots.
 var ErrNoSchedule = errors.New("this member has no snapshot location")
 
+// ErrNotSaved means that a snapshot could not be stored in the location for scheduled snapshots.
+var ErrNotSaved = schedule.ErrNotSaved
+
 // SnapshotFilter selects saved snapshots. The zero value selects all but those that were saved before a restore.
 type SnapshotFilter = replica.SnapshotFilter
 
@@ -94,7 +97,7 @@ func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []
 }
 
 // SaveSnapshot saves a snapshot to this member's location for scheduled snapshots; see [schedule.Schedule.SaveNow]. It
-// checks no permissions. The error may be ErrNoSchedule.
+// checks no permissions. The error may wrap ErrNoSchedule, ErrNotSaved or ErrNoSpace.
 func (m *Member) SaveSnapshot(ctx context.Context, beforeRestore bool) (SavedSnapshot, error) {
 	if m.schedule == nil {
 		return SavedSnapshot{}, ErrNoSchedule

@@ -112,6 +112,10 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 	switch {
 	case errors.Is(err, node.ErrNoSchedule):
 		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
+	case errors.Is(err, node.ErrNoSpace):
+		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()) // includes its own advice
+	case errors.Is(err, node.ErrNotSaved) && node.Temporary(err) == nil:
+		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()+"; check that the member can write to its --snapshot-location")
 	case err != nil:
 		sendFailure(ctx, r, err)
 	default:

@@ -1069,6 +1069,10 @@ paths:
           description: The member has no snapshot location.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
+        "507":
+          description: The location is full, or cannot be written.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Message"}}
         default: {$ref: "#/components/responses/V2Error"}
   /v1/snapshot:
     get:

@@ -304,11 +304,11 @@ func (c *Client) writeUntilDone(ctx context.Context, method, target string, cont
 	return resp, err
 }
 
-// isNotApplied reports whether a response is a 503 that proves that a write was not applied. A proxy may return 503
-// after forwarding the request. The store returns 503 only if nothing was changed, except for timeouts of the v3 API.
+// isNotApplied reports whether a response is a 503 or 507 that proves that a write was not applied. A proxy may return 503
+// after forwarding the request. The store returns them only if nothing was changed, except for timeouts of the v3 API.
 func isNotApplied(resp Response) bool {
 	storeErr, fromStore := errors.AsType[*StoreError](resp.err())
-	if !fromStore || resp.Status != http.StatusServiceUnavailable {
+	if !fromStore || (resp.Status != http.StatusServiceUnavailable && resp.Status != http.StatusInsufficientStorage) {
 		return false
 	}
 	return !strings.HasPrefix(storeErr.Message, rpctypes.ErrTimeout.Error())

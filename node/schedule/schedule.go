@@ -52,6 +52,9 @@ const (
 	MaxListed = 500
 )
 
+// ErrNotSaved means that [Schedule.SaveNow] reached the cluster, but failed to store the snapshot.
+var ErrNotSaved = errors.New("cannot save a snapshot")
+
 // namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision, the log index and a
 // prefix of the cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new
 // cluster never deletes its predecessor's snapshots.
@@ -307,7 +310,7 @@ func (s *Schedule) SaveNow(ctx context.Context, beforeRestore bool) (replica.Sav
 	}
 	saved, err := s.save(ctx, view.AppliedIndex, beforeRestore)
 	if err != nil {
-		return replica.SavedSnapshot{}, fmt.Errorf("save a snapshot to %s: %w", s.cfg.Location, err)
+		return replica.SavedSnapshot{}, fmt.Errorf("%w to %s: %w", ErrNotSaved, s.cfg.Location, err)
 	}
 	return saved, nil
 }

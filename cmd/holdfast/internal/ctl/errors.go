@@ -45,6 +45,8 @@ func requestError(what string, c *client.Client, err error) error {
 	case errors.As(err, &unreachable):
 		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
+	case errors.As(err, &rejection) && rejection.Status == http.StatusInsufficientStorage && rejection.Code == 0:
+		return logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err)) // includes its own advice
 	case errors.As(err, &rejection):
 		return commandError(what, rejection.Endpoint, err, storeErrorAdvice(c, rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
