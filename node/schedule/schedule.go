@@ -363,7 +363,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	if !beforeRestore {
 		s.savedWithoutAuth.Store(!state.Snapshot.Access().Enabled)
 	}
-	s.cfg.Log.Infof("saved and verified snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
+	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, revision, s.cfg.Location)
 	return s.describe(backup.File{Name: name, Size: size})
 }
 

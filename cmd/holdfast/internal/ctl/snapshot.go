@@ -94,7 +94,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return saveError(c, err, cmd.Bool("stale"))
 	}
 	defer snapshot.Close()
-	meta, _, err := archive.Verify(io.TeeReader(snapshot, file))
+	meta, info, err := archive.Verify(io.TeeReader(snapshot, file))
 	if err != nil {
 		return commandError("snapshot save", snapshot.Endpoint, err, saveAdvice(err, file.failed()))
 	}
@@ -103,9 +103,12 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 			fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
-		return printJSON(messages, meta)
+		return printJSON(messages, struct {
+			archive.Meta
+			Revision int64
+		}{Meta: meta, Revision: info.Revision})
 	}
-	text := fmt.Appendf(nil, "Saved and verified snapshot at index %d\n", meta.Index)
+	text := fmt.Appendf(nil, "Saved and verified snapshot at revision %d\n", info.Revision)
 	if meta.Committed != 0 {
 		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n",
 			meta.Committed)
