@@ -24,7 +24,7 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 		err = r.Run()
 	}
 	if err = errors.Join(err, r.closeMember()); errors.Is(err, ErrMajority) || errors.Is(err, ErrOtherCluster) {
-		return fmt.Errorf("start: --force-new-cluster: %w; nothing was changed; remove the flag, or stop the other members first", err)
+		return fmt.Errorf("start: --force-new-cluster changed nothing: %w", err) // includes its own advice
 	}
 	if err != nil {
 		return fmt.Errorf("start: --force-new-cluster: %w", err)

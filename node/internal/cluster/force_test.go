@@ -35,7 +35,7 @@ func TestForceNewClusterIsRejectedUnlessQuorumIsLost(t *testing.T) {
 		second := c.startStatic(2)
 		err := startError(t, forced(c.staticConfig(1)))
 		require.ErrorIs(t, err, ErrMajority)
-		require.ErrorContains(t, err, "remove the flag")
+		require.Regexp(t, "voters; remove the flag, or [^;]*$", err.Error())
 		second.closeOnce(t)
 
 		first := start(t, forced(c.staticConfig(1)))

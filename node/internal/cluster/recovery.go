@@ -275,8 +275,12 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 		votes++
 	}
 	if votes > len(voters)/2 {
-		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; start this member normally, or stop the other members before recovering",
-			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters))
+		advice := "start this member normally"
+		if r.options.force {
+			advice = "remove the flag"
+		}
+		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; %s, or stop the other members before recovering",
+			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters), advice)
 	}
 	return nil
 }
