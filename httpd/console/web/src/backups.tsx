@@ -92,6 +92,7 @@ function Snapshots() {
 }
 
 interface SavedSnapshot {
+  lineage: string;
   file: string;
   members?: string[];
   time: string;
@@ -100,6 +101,7 @@ interface SavedSnapshot {
 }
 
 interface SavedSnapshots {
+  lineage: string;
   schedule?: { location: string; interval_ms: number; retain: number };
   snapshots: SavedSnapshot[];
   warnings?: string[];
@@ -118,13 +120,14 @@ function ScheduledSnapshots() {
   const rows = snapshots
     .slice(showsAll ? 0 : -recentSnapshots)
     .reverse()
-    .map(({ file, members, time, revision, bytes }) => ({
+    .map(({ file, members, lineage, time, revision, bytes }) => ({
       key: file,
       cells: [
         <time class="taken">{formatTime(time)}</time>,
         revision,
         formatSize(bytes),
         members?.join(", ") ?? "Bucket",
+        lineage === data?.lineage ? "Current" : "Other",
         <code class="file">{file}</code>,
         <CopyButton label="Copy import command" text={() => holdfast("import", file, "--prefix", "PREFIX")} />,
       ],
@@ -149,7 +152,7 @@ function ScheduledSnapshots() {
       )}
       <Failure error={take.error ?? error} />
       <Warnings warnings={warnings} />
-      {rows.length > 0 && <Table columns={["Time", "v3 revision", "Size", "Stored on", "File", ""]} rows={rows} />}
+      {rows.length > 0 && <Table columns={["Time", "v3 revision", "Size", "Stored on", "Lineage", "File", ""]} rows={rows} />}
       {rows.length < snapshots.length && (
         <button class="quiet" onClick={() => setShowsAll(true)}>
           Show all {plural(snapshots.length, "snapshot")}
