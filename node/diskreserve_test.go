@@ -124,7 +124,7 @@ func TestScheduledSnapshotsOnNearlyFullDisk(t *testing.T) {
 		restartWithoutDiskSpace(n)
 		time.Sleep(3 * time.Minute)
 		assert.Equal(t, kept, fileNames(t, dir), "the operator keeps all")
-		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "failed to save a snapshot to "+dir+": write archive: not enough disk space")
+		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "failed to save a snapshot to "+dir+": not enough disk space")
 
 		n.Config.Schedule.Retain = 10
 		n.Config.Schedule.Interval = time.Hour

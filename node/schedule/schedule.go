@@ -22,6 +22,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/backup"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 )
 
@@ -375,6 +376,12 @@ func (s *Schedule) create(ctx context.Context, storage backup.Storage, name stri
 	earlier, err := s.findOwn(ctx, storage)
 	if err != nil {
 		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err) // which must not prevent a new one
+	}
+	if s.retention() >= health.RetainAll && len(earlier) > 0 {
+		likelyBytes := earlier[len(earlier)-1].Bytes
+		if err := s.replica.Disk().FitsPermanent(s.cfg.Dir, likelyBytes, totalBytes(earlier)); err != nil {
+			return err
+		}
 	}
 	space := s.replica.Disk().BeginBackup(s.cfg.Dir, func() int64 { return totalBytes(earlier) })
 	defer space.Release()

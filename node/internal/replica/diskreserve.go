@@ -126,7 +126,7 @@ func (d *DiskReserve) stateBytes() uint64 {
 // log's file system below the reserve. It returns nil for a directory on any other file system. The space of unfinished
 // backups counts as free, so that nothing is deleted for the sake of a file that may be discarded.
 func (d *DiskReserve) Fits(dir string, bytes int64) error {
-	return d.leaves(dir, bytes-d.borrowed.Load(), math.MaxUint64)
+	return d.leaves(dir, bytes-d.borrowed.Load(), d.stateBytes(), math.MaxUint64)
 }
 
 // FitsBackup is like [DiskReserve.Fits] for a backup, which may use a part of the reserve, because a nearly full disk is
@@ -135,10 +135,22 @@ func (d *DiskReserve) Fits(dir string, bytes int64) error {
 // short.
 func (d *DiskReserve) FitsBackup(dir string, bytes int64, existing func() int64) error {
 	bytes += writerCheckBytes
-	if d.leaves(dir, bytes, math.MaxUint64) == nil {
+	stateBytes := d.stateBytes()
+	if d.leaves(dir, bytes, stateBytes, math.MaxUint64) == nil {
 		return nil
 	}
-	return d.leaves(dir, bytes, d.stateBytes()+checkBytes+uint64(max(existing()+bytes, 0)))
+	return d.leaves(dir, bytes, stateBytes, stateBytes+checkBytes+uint64(max(existing()+bytes, 0)))
+}
+
+// FitsPermanent is like [DiskReserve.FitsBackup], but with the reserve of a full store. It is for backups that will not
+// be deleted when the store grows.
+func (d *DiskReserve) FitsPermanent(dir string, bytes, existing int64) error {
+	s := d.stores.state
+	s.mu.Lock()
+	quota := uint64(s.kernel.Usage().Quota)
+	s.mu.Unlock()
+	fullBytes := quota + quota/4 // with the histories
+	return d.leaves(dir, bytes, fullBytes, d.stateBytes()+uint64(existing+bytes))
 }
 
 // sharedFileSystem returns the log's file system, and whether files in dir are known to use its space.
@@ -151,13 +163,12 @@ func (d *DiskReserve) sharedFileSystem(dir string) (_ fileSystem, shared bool) {
 	return log, known && target.sharesSpace(log)
 }
 
-// leaves checks that writing this many bytes in dir leaves the reserve free, or maxReserve if that is less.
-func (d *DiskReserve) leaves(dir string, bytes int64, maxReserve uint64) error {
+// leaves checks that writing this many bytes in dir leaves the reserve for a state free, or maxReserve if that is less.
+func (d *DiskReserve) leaves(dir string, bytes int64, stateBytes, maxReserve uint64) error {
 	before, shared := d.sharedFileSystem(dir)
 	if !shared {
 		return nil
 	}
-	stateBytes := d.stateBytes()
 	if before.free-bytes >= int64(d.cfg.DiskBytes(stateBytes)) {
 		return nil // the common case needs no directory listing
 	}

@@ -54,6 +54,18 @@ func TestUnfinishedBackupCausesNoShortage(t *testing.T) {
 	})
 }
 
+func TestPermanentBackupsLeaveSpaceForFullStore(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		disk := c.live[0].disk
+		const huge = 1 << 50
+		c.propose(c.live[0], &kernel.SetQuota{Bytes: 1 << 40})
+		assert.NoError(t, disk.FitsBackup(disk.cfg.Dir, 1, func() int64 { return huge }))
+		assert.ErrorIs(t, disk.FitsPermanent(disk.cfg.Dir, 1, huge), ErrNoSpace)
+		assert.NoError(t, disk.FitsPermanent(disk.cfg.Dir, 1, 1))
+	})
+}
+
 func TestFastWritesDoNotWaitForSnapshotCheck(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) {
