@@ -16,9 +16,10 @@ import (
 )
 
 // PlanTable returns the steps that replace a table with the items of a backup, which must be in the order of
-// [TableItem.Compare]. The deletions come last. includeLeased is as in [repair.Rule].
-func (v *View) PlanTable(table string, items iter.Seq[*TableItem], includeLeased bool) iter.Seq[repair.Step] {
-	return newTablePlanner(&v.tree, v.V3, includeLeased).steps(table, items)
+// [TableItem.Compare]. The deletions come last. The view determines rule.NewCluster. The caller must not stage
+// the items that the rule protects, because a [Swap] would restore them.
+func (v *View) PlanTable(table string, items iter.Seq[*TableItem], rule repair.Rule) iter.Seq[repair.Step] {
+	return newTablePlanner(&v.tree, v.V3, rule).steps(table, items)
 }
 
 // tablePlanner compares a table with its backup.
@@ -28,8 +29,8 @@ type tablePlanner struct {
 	rule  repair.Rule
 }
 
-func newTablePlanner(nodes *tree.Tree, v3 V3, includeLeased bool) tablePlanner {
-	rule := repair.Rule{IncludeLeased: includeLeased, NewCluster: onlyRestored(v3.Keys.History())}
+func newTablePlanner(nodes *tree.Tree, v3 V3, rule repair.Rule) tablePlanner {
+	rule.NewCluster = onlyRestored(v3.Keys.History())
 	return tablePlanner{nodes: nodes, v3: v3, rule: rule}
 }
 
@@ -126,7 +127,7 @@ func (st *staging) replaceTable(s *State, swap *Swap) Result {
 		return reject(CodeNodeExist, conflict)
 	}
 
-	planner := newTablePlanner(&s.tree, s.v3, swap.IncludeLeased || swap.Overwrite)
+	planner := newTablePlanner(&s.tree, s.v3, repair.Rule{IncludeLeased: swap.IncludeLeased || swap.Overwrite})
 	leases := s.v3.Leases.Copy()
 	var growth int64
 	var skippedNodes []string

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/repair"
+	"holdfast/node/changes"
 )
 
 // MaxRestrictedRevertKeys limits a revert by a user without the root role. All other writes wait while a revert is applied,
@@ -102,7 +103,7 @@ func (p *RevertPlan) Steps() iter.Seq[repair.Step] {
 }
 
 func (p *RevertPlan) step(r reversal) repair.Step {
-	rule := repair.Rule{IncludeLeased: p.request.IncludeLeased}
+	rule := repair.Rule{IncludeLeased: p.request.IncludeLeased, Protected: changes.IsProgramState}
 	step := rule.Plan(repair.Step{Key: r.first.KV.Key, From: repair.VersionOf(r.current), To: p.space.OldVersion(r.first.Prev)})
 	if r.changedLater && step.Action.Writes() {
 		step.Action = repair.Skip

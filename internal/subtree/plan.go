@@ -68,7 +68,8 @@ func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool
 		return nil, err
 	}
 
-	plan := &Plan{Preview: changes.NewPreview(lister), Rule: repair.Rule{IncludeLeased: includeLeased, NewCluster: revision == 1}}
+	rule := repair.Rule{IncludeLeased: includeLeased, NewCluster: revision == 1, Protected: changes.IsProgramState}
+	plan := &Plan{Preview: changes.NewPreview(lister), Rule: rule}
 	for _, w := range found.writes {
 		w.Step = plan.Rule.Plan(w.Step)
 		plan.Preview.Add(w.Step)

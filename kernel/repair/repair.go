@@ -64,7 +64,7 @@ type Reason string
 const (
 	// Leased means that the key has a lease or a TTL, then or now, and that Rule.IncludeLeased is not set.
 	Leased Reason = "leased"
-	// ProgramState is like Leased, for the keys without a lease that decide the leaders of Patroni and Kubernetes.
+	// ProgramState is like Leased, for the keys that Rule.Protected selects.
 	ProgramState Reason = "program_state"
 	// Queued means that the key is in the queue of a lock or an election, then or now.
 	Queued Reason = "queued"
@@ -110,9 +110,9 @@ func (s Step) Size(v *Version) int64 {
 // a revision of its own, in the original order, because the oldest key holds the lock.
 func (s Step) JoinsQueue() bool { return s.Action.Writes() && s.To.queuedAs(s.Key) }
 
-// Rule decides what a repair does with each key. The zero value never touches a key of a running program.
+// Rule decides what a repair does with each key. The zero value never touches a key with a lease or a TTL.
 type Rule struct {
-	// IncludeLeased also repairs the keys with a lease or a TTL, which can move a lock such as Patroni's leader key. It is
+	// IncludeLeased also repairs the protected keys and those with a lease or a TTL, which can move a leader key. It is
 	// set if the operator asks for it, or if the cluster is empty. The queues of etcd's locks and elections still require
 	// NewCluster, because a key that is added to a queue or deleted from it can give the lock to a second client.
 	IncludeLeased bool
@@ -120,6 +120,9 @@ type Rule struct {
 	// move to this cluster. Otherwise it gets a new one: the lease may have ended here, and its holder, which has lost its
 	// locks, must not be able to renew it.
 	NewCluster bool
+	// Protected reports whether a key belongs to a running program even without a lease. Only proposers set it. It is nil
+	// while an entry is applied, so that a better guess never changes the effect of a committed entry.
+	Protected func(key, value string) bool
 }
 
 // Plan returns a step with its Action and Reason set.
@@ -149,10 +152,15 @@ func (r Rule) reasonToSkip(s Step) Reason {
 		return LeaseEnded
 	case (s.From.Leased() || s.To.Leased()) && !r.IncludeLeased:
 		return Leased
-	case (s.From.isProgramState(s.Key) || s.To.isProgramState(s.Key)) && !r.IncludeLeased:
+	case r.Protects(s.Key, s.From), r.Protects(s.Key, s.To):
 		return ProgramState
 	}
 	return ""
+}
+
+// Protects reports whether a key with this version, which may be nil, is skipped because of r.Protected.
+func (r Rule) Protects(key string, v *Version) bool {
+	return !r.IncludeLeased && r.Protected != nil && v != nil && !v.Dir && r.Protected(key, v.Value)
 }
 
 // satisfies reports whether the current version of a key is as good as the wanted one.

@@ -16,8 +16,7 @@ func TestRuleLeavesKeysOfRunningProgramsAlone(t *testing.T) {
 	onB := &repair.Version{Value: "x", Lease: 0xb}
 	missing := &repair.Version{Value: "x", Lease: 0xa, LeaseMissing: true, LeaseTTL: 60}
 	ended := &repair.Version{Value: "x", Lease: 0xa, LeaseMissing: true}
-	standby := &repair.Version{Value: `{"leader":"pg1","sync_standby":"pg2"}`}
-	switchover := &repair.Version{Value: `{"leader":"pg1","member":"pg2"}`}
+	state := &repair.Version{Value: "state"}
 	rules := [...]repair.Rule{{}, {IncludeLeased: true}, {IncludeLeased: true, NewCluster: true}}
 	for _, c := range []struct {
 		name, key string
@@ -38,13 +37,12 @@ func TestRuleLeavesKeysOfRunningProgramsAlone(t *testing.T) {
 		{name: "ended lease", to: ended, want: [...]string{"lease_ended", "lease_ended", "lease_ended"}},
 		{name: "released lock", key: "lock/a", to: onA, want: [...]string{"queued", "queued", "create"}},
 		{name: "held lock", key: "lock/a", from: onA, want: [...]string{"queued", "queued", "queued"}},
-		{name: "old standby", key: "db/sync", from: plain, to: standby, want: [...]string{"program_state", "update", "update"}},
-		{name: "switchover", key: "db/failover", from: switchover, want: [...]string{"program_state", "delete", "delete"}},
-		{name: "Lease object", key: "/registry/leases/a/b", to: plain, want: [...]string{"program_state", "create", "create"}},
-		{name: "named like Patroni's", key: "app/sync", to: switchover, want: [...]string{"create", "create", "create"}},
+		{name: "protected then", from: plain, to: state, want: [...]string{"program_state", "update", "update"}},
+		{name: "protected now", from: state, want: [...]string{"program_state", "delete", "delete"}},
 		{name: "named like a lock", key: "lock/0", to: plain, want: [...]string{"create", "create", "create"}},
 	} {
 		for i, rule := range rules {
+			rule.Protected = func(_, value string) bool { return value == state.Value }
 			step := rule.Plan(repair.Step{Key: c.key, From: c.from, To: c.to})
 			assert.Equal(t, c.want[i], cmp.Or(string(step.Reason), string(step.Action)), "%s with %+v", c.name, rule)
 		}

@@ -244,7 +244,7 @@ func (r *Restorer) checkFiles(
 			})
 		}
 		earlierGrowth := preview.Growth
-		for step := range view.PlanTable(string(t.table()), items, progress.IncludeLeased) {
+		for step := range view.PlanTable(string(t.table()), items, progress.rule()) {
 			preview.Add(step)
 			if step.Action == repair.Skip && step.To != nil && !step.To.Dir {
 				progress.Tables[i].KeysSkipped++
@@ -272,6 +272,20 @@ func (r *Restorer) checkFiles(
 	}
 	preview.FinishAt(view)
 	return nil
+}
+
+// rule returns the rule that selects the keys to restore.
+func (p *RestoreProgress) rule() repair.Rule {
+	return repair.Rule{IncludeLeased: p.IncludeLeased, Protected: changes.IsProgramState}
+}
+
+// omits reports whether an item is protected, and must therefore not be staged. That deletes no key, because keys are
+// protected only in the modes that require an empty table.
+func (p *RestoreProgress) omits(item *kernel.TableItem) bool {
+	if n := item.Node; n != nil {
+		return p.rule().Protects(n.Path, &repair.Version{Value: n.Value, Dir: n.Dir})
+	}
+	return item.Key != nil && p.rule().Protects(item.Key.Key, repair.VersionOf(item.Key))
 }
 
 // checkTopLevelNode rejects a top-level node that would replace a node of another table. n may be nil.

@@ -236,6 +236,33 @@ func TestLeaderKeyIsRestoredOnlyOnRequest(t *testing.T) {
 	}
 }
 
+// The state machine restores whatever is staged, so the restorer must omit exactly the keys that the preview protects.
+func TestProgramStateIsRestoredOnlyOnRequest(t *testing.T) {
+	const key = "/registry/db/failover"
+	const switchover = `{"member":"pg2"}`
+	f := newFixture(t)
+	_, err := f.create("n", viewOf(t,
+		set(key, switchover),
+		set("/registry/leases/a/directory/key", ""),
+		&kernel.V3Write{Op: &mvcc.Put{Key: key, Value: switchover}},
+		&kernel.GrantLease{ID: 1, TTL: 30},
+		&kernel.V3Write{Op: &mvcc.Put{Key: "/registry/leases/a/leased", Lease: 1}},
+	))
+	require.NoError(t, err)
+	for mode, want := range map[string]bool{FailIfExists: false, SkipIfExists: false, Overwrite: true} {
+		s := newStore(t, set("/other/key", ""))
+		progress, err := f.restore(s, mode, "registry")
+		require.NoError(t, err)
+		assert.Equal(t, want, progress.Tables[0].KeysSkipped == 0, mode)
+		view := s.state.View()
+		v2, _ := view.Get(key)
+		assert.Equal(t, want, v2 != nil, mode)
+		assert.Equal(t, want, view.V3.Keys.Get(key) != nil, mode)
+		_, failure := view.Get("/registry/leases/a/directory/key")
+		assert.Nil(t, failure, mode)
+	}
+}
+
 // Above the quota, a table cannot grow even if an earlier table has shrunk by more.
 func TestRestoreChecksQuotaForEachTable(t *testing.T) {
 	f := newFixture(t)

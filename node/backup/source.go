@@ -142,6 +142,9 @@ func (s *source) restore(
 		}
 		var stageErr error
 		readErr = s.read(ctx, t, func(item *kernel.TableItem) error {
+			if job.omits(item) {
+				return nil
+			}
 			stageErr = stager.Item(item)
 			return stageErr
 		})

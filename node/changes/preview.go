@@ -82,7 +82,7 @@ func (p *Preview) FinishAt(view *kernel.View) {
 // revision, which must remain for the next one to be reverted, or 0 if it is unknown.
 func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	p.warn(p.Reasons[repair.Leased], "Skipped keys with a lease or a TTL, then or now: %d. They belong to running programs.")
-	p.warn(p.Reasons[repair.ProgramState], "Skipped keys with Patroni's state or Kubernetes' leases: %d. Old versions could change a leader.")
+	p.warn(p.Reasons[repair.ProgramState], "Skipped keys that look like Patroni's state or Kubernetes' leases: %d. Old versions could change a leader.")
 	p.warn(p.Reasons[repair.Queued], "Skipped keys of locks and elections: %d. Changing them could give a lock to two clients.")
 	p.warn(p.Reasons[repair.LeaseEnded], "Skipped keys whose leases have ended: %d. Their programs must write them again.")
 	p.warn(p.Reasons[repair.ChangedLater], "Skipped keys with later changes that are not selected: %d.")
