@@ -151,6 +151,10 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	endScan() // the rest waits for other members
 
 	if err == nil && ctx.IsPost() {
+		if err := preview.SkipError("set include_leased=true"); err != nil {
+			httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
+			return
+		}
 		var reverted node.Reverted
 		if reverted, err = v3.Revert(work, plan); err == nil {
 			httpd.SendJSON(ctx, fasthttp.StatusOK, revertResult(reverted, preview))

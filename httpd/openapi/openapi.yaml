@@ -376,7 +376,7 @@ paths:
       summary: Apply a preview atomically
       description: >-
         Requires read and write permission for the key or the whole prefix, and the same selection as the preview. After status 500,
-        either all keys were reverted or none, and the request is safe to repeat.
+        either all keys were reverted or none, and the request is safe to repeat. A revert that skips all keys fails with status 409.
       x-permission: user
       parameters:
         - {$ref: "#/components/parameters/V3Key"}
@@ -2157,6 +2157,7 @@ components:
         growth: {type: integer, format: int64, description: The bytes by which the store grows.}
         warnings: {$ref: "#/components/schemas/Strings"}
         obstacle: {type: string, description: Why the repair cannot be applied.}
+        skips_all: {type: boolean, description: The obstacle is that all keys that differ are skipped.}
     RevertResult:
       type: object
       required: [reverted, revision, skipped, conflicts]

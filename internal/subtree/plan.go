@@ -78,6 +78,9 @@ func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool
 		}
 	}
 	plan.Preview.Finish(usage, historyBytes, 0)
+	if plan.Preview.SkipsAll {
+		return plan, nil
+	}
 	plan.Preview.Obstacle = cmp.Or(found.obstacle, plan.Preview.Obstacle)
 	if includeLeased {
 		plan.Preview.Obstacle = cmp.Or(found.leasedObstacle, plan.Preview.Obstacle)

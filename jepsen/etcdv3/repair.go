@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	httpclient "holdfast/internal/client"
@@ -15,6 +16,7 @@ import (
 	"holdfast/jepsen/internal/swarm"
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/changes"
 )
 
 // The keys of RepairWorkload. All but the ballast are in the directory that its operator repairs.
@@ -227,6 +229,9 @@ func (w *worker) revert(r Repair) {
 		response, err := c.Write(ctx, http.MethodPost, path, r.query(), nil)
 		if _, isUnknown := errors.AsType[*httpclient.UnknownOutcomeError](err); isUnknown {
 			o.Outcome = unknown
+		}
+		if httpclient.StatusOf(err) == http.StatusConflict && strings.Contains(err.Error(), changes.AllSkipped) {
+			return nil // the checker verifies that there was nothing to write
 		}
 		if err != nil {
 			return err

@@ -35,7 +35,7 @@ func (w *worker) importSnapshot(r Repair, snapshot []byte) {
 		if err != nil {
 			return err
 		}
-		if plan.Preview.Obstacle != "" {
+		if plan.Preview.Obstacle != "" && !plan.Preview.SkipsAll { // the checker verifies that there was nothing to write
 			return fmt.Errorf("%w: %s", errObstacle, plan.Preview.Obstacle)
 		}
 		o.Call = w.env.Now()

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/process"
+	"holdfast/node/changes"
 )
 
 const (
@@ -72,11 +73,17 @@ func revertConfiguration(t *testing.T, synchronous bool) {
 
 // holdfast runs a command, and returns its output.
 func (r *run) holdfast(t *testing.T, args ...string) string {
+	output, err := r.tryHoldfast(t, args...)
+	require.NoError(t, err, "holdfast %v: %s", args, output)
+	return output
+}
+
+// tryHoldfast is like holdfast for a command that may fail.
+func (r *run) tryHoldfast(t *testing.T, args ...string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), *bin, args...)
 	cmd.Env = append(cmd.Environ(), "HOLDFAST_ENDPOINTS="+strings.Join(r.stores.URLs(), ","))
 	output, err := cmd.CombinedOutput()
-	require.NoError(t, err, "holdfast %v: %s", args, output)
-	return string(output)
+	return string(output), err
 }
 
 // lastRevision returns the newest revision that "holdfast history" lists for a selection.
@@ -139,7 +146,10 @@ func (r *run) revertAndWatch(t *testing.T, selection ...string) string {
 	require.NoError(t, r.settle(t.Context()))
 	lengths, err := r.lengths()
 	require.NoError(t, err)
-	output := r.holdfast(t, append([]string{"revert", "--yes"}, selection...)...)
+	output, err := r.tryHoldfast(t, append([]string{"revert", "--yes"}, selection...)...)
+	if err != nil { // the selection may contain only Patroni's own state
+		require.Contains(t, output, changes.AllSkipped)
+	}
 	r.progress("holdfast revert %s\n%s", strings.Join(selection, " "), output)
 	require.NoError(t, r.watch(t.Context(), 5*fastLoopWait))
 	for i, n := range r.nodes {

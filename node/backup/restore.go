@@ -61,7 +61,8 @@ type RestoreRequest struct {
 	Request
 	// Mode defaults to FailIfExists.
 	Mode string `json:"restore_mode"`
-	// DryRun changes nothing. It returns the same preview or error as the restore would.
+	// DryRun changes nothing. It returns the same preview or error as the restore would, except that skipping all keys is
+	// an obstacle in the preview.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -120,6 +121,9 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	}
 	if req.DryRun {
 		return result, nil
+	}
+	if err := preview.SkipError("set restore_mode to " + Overwrite); err != nil {
+		return nil, request.Reject(reject("%v", err))
 	}
 	progress.Warnings = slices.Concat(progress.Warnings, preview.Warnings)
 

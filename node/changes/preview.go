@@ -7,7 +7,11 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/repair"
+	"holdfast/kernel/tree"
 )
+
+// AllSkipped is the obstacle of a repair that would write no key, although some differ.
+const AllSkipped = "all keys that differ are skipped"
 
 // Preview describes what a repair would do. Call [Preview.Add] for each step, and then [Preview.Finish].
 type Preview struct {
@@ -24,12 +28,17 @@ type Preview struct {
 	Warnings []string `json:"warnings"`
 	// Obstacle is why the repair cannot be applied, or "".
 	Obstacle string `json:"obstacle,omitempty"`
+	// SkipsAll is set if the obstacle is [AllSkipped].
+	SkipsAll bool `json:"skips_all,omitempty"`
 
 	lister       Lister
 	leased       int            // the keys to write that have a lease or a TTL, then or now
 	newLeases    map[int64]bool // by their old IDs
 	replacedV2   int
 	historyBytes int64 // what the writes add to the v3 history
+
+	newDirs        map[string]bool // the v2 directories to create, without those that skippedParents counts
+	skippedParents int             // the v2 directories to create that contain a skipped key
 }
 
 // NewPreview returns an empty preview that shows as much of the values as lister does.
@@ -41,10 +50,11 @@ func NewPreview(lister Lister) *Preview {
 		Warnings:  []string{},
 		lister:    lister,
 		newLeases: map[int64]bool{},
+		newDirs:   map[string]bool{},
 	}
 }
 
-// Add adds a result of [repair.Rule.Plan].
+// Add adds a result of [repair.Rule.Plan]. A directory must precede its contents.
 func (p *Preview) Add(step repair.Step) {
 	switch step.Action {
 	case repair.Unchanged:
@@ -53,6 +63,9 @@ func (p *Preview) Add(step repair.Step) {
 	case repair.Skip:
 		p.lister.Add(&p.Skipped, step)
 		p.Reasons[step.Reason]++
+		if step.V2 {
+			p.countSkippedParents(step.Key)
+		}
 		return
 	}
 
@@ -69,6 +82,16 @@ func (p *Preview) Add(step repair.Step) {
 		p.historyBytes += max(step.Size(step.From), mvcc.CreationBytes)
 	} else if step.From != nil {
 		p.replacedV2++
+	} else if step.To.Dir {
+		p.newDirs[step.Key] = true
+	}
+}
+
+// countSkippedParents counts the new directories above a skipped node. Creating only these would repair nothing.
+func (p *Preview) countSkippedParents(path string) {
+	for dir := tree.Parent(path); p.newDirs[dir]; dir = tree.Parent(dir) {
+		delete(p.newDirs, dir)
+		p.skippedParents++
 	}
 }
 
@@ -90,6 +113,11 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	p.warn(len(p.newLeases), "Leases to create: %d. Their keys expire unless a program renews these leases or writes the keys again.")
 	p.warn(p.replacedV2, "v2 keys to replace or delete: %d. They have no history, so only a backup can bring them back.")
 
+	if p.Skipped.Len() > 0 && p.Len() == p.skippedParents {
+		p.SkipsAll = true
+		p.Obstacle = AllSkipped
+		return
+	}
 	if exceeded := usage.Check(p.Growth); exceeded != nil {
 		p.Obstacle = exceeded.Cause
 		return
@@ -104,6 +132,22 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 		p.Warnings = append(p.Warnings,
 			"This repair compacts the oldest history, which can then no longer be reverted. To keep it, raise the quota first.")
 	}
+}
+
+// SkipError returns the error of a repair that skips all keys, or nil for any other. insist is how the caller's user sets
+// IncludeLeased in the [repair.Rule], such as "add --include-leased".
+func (p *Preview) SkipError(insist string) error {
+	if !p.SkipsAll {
+		return nil
+	}
+	advice := "keys of locks, elections and ended leases cannot be forced, so let their programs write them again"
+	switch {
+	case p.Reasons[repair.Leased]+p.Reasons[repair.ProgramState] > 0:
+		advice = "to write the keys anyway, stop any program that uses them as locks, and " + insist
+	case p.Reasons[repair.ChangedLater] > 0:
+		advice = "to undo the later changes too, select only the keys and the revision to go back to"
+	}
+	return fmt.Errorf("%s; nothing was changed; %s", AllSkipped, advice)
 }
 
 // warn adds a warning about a number of keys or leases, unless it is 0.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/node/backup"
+	"holdfast/node/changes"
 
 	"github.com/urfave/cli/v3"
 )
@@ -89,6 +91,9 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	defer cancel()
 	var started backup.RestoreResult
 	body, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
+	if err != nil && strings.Contains(err.Error(), changes.AllSkipped) { // this API has no error codes
+		return cmp.Or(previewRestore(ctx, cmd, request), err) // the preview names the keys
+	}
 	if err != nil {
 		return err
 	}
@@ -134,6 +139,14 @@ func confirmOverwrite(ctx context.Context, cmd *cli.Command, request backup.Rest
 	if !promptsForOverwrite(cmd) {
 		return nil
 	}
+	if err := previewRestore(ctx, cmd, request); err != nil {
+		return err
+	}
+	return confirmRepair(ctx, cmd, sameCommandConfirmed)
+}
+
+// previewRestore shows the preview of a restore, and fails if it has an obstacle.
+func previewRestore(ctx context.Context, cmd *cli.Command, request backup.RestoreRequest) error {
 	request.DryRun = true
 	var result backup.RestoreResult
 	if _, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &result, restoreLine); err != nil {
@@ -142,10 +155,7 @@ func confirmOverwrite(ctx context.Context, cmd *cli.Command, request backup.Rest
 	if result.Preview == nil {
 		return errors.New("restore: unexpected response: no preview")
 	}
-	if err := showPreview(cmd, restoreHeading, result.Preview, result); err != nil {
-		return err
-	}
-	return confirmRepair(ctx, cmd, sameCommandConfirmed)
+	return showPreview(cmd, restoreHeading, result.Preview, result)
 }
 
 // cancelRestore implements "backup restore --cancel".

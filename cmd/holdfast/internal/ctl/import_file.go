@@ -153,7 +153,7 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 		return err
 	}
 	if plan.Preview.Len() == 0 {
-		return printTextOrJSON(cmd, importResult{Skipped: plan.Preview.Skipped.Len()}, "Nothing was changed.\n")
+		return printTextOrJSON(cmd, importResult{}, "Nothing was changed.\n")
 	}
 	if err := confirmRepair(ctx, cmd, sameCommandConfirmed); err != nil {
 		return err

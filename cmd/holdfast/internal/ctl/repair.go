@@ -19,7 +19,8 @@ const keysBeforePrompt = 20
 const (
 	patternHelp = "In a PATTERN, * matches any text without a slash, and a segment ** matches any number of\n" +
 		"segments. Quote it for the shell. --match '**' selects all keys."
-	leasedHelp = "Keys with a lease or a TTL, then or now, belong to running programs, and are skipped. With\n" +
+	leasedHelp = "Keys with a lease or a TTL, then or now, belong to running programs, and are skipped, like\n" +
+		"Patroni's state and Kubernetes' leases. The command fails if it skips all keys that differ. With\n" +
 		"--include-leased, only the queues of locks and elections are skipped, so a leader key can move."
 )
 
@@ -43,7 +44,7 @@ func dryRunFlag() cli.Flag {
 // repairFlags returns the flags that revert and import share.
 func repairFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "include-leased", Usage: "also write the keys with a lease or a TTL, which can move a lock", Local: true},
+		&cli.BoolFlag{Name: "include-leased", Usage: "also write the keys of running programs, which can move a lock", Local: true},
 		dryRunFlag(),
 		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 		&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences from the preview", Local: true},
@@ -60,6 +61,13 @@ func showPreview(cmd *cli.Command, heading string, preview *changes.Preview, doc
 		}
 	} else {
 		cmdline.Note(cmd, "%s", describePreview(cmd, heading, preview, keysBeforePrompt))
+	}
+	insist := "add --include-leased"
+	if cmd.Name == "restore" {
+		insist = "use --mode overwrite"
+	}
+	if err := preview.SkipError(insist); err != nil {
+		return codedError{error: fmt.Errorf("%s: %w", program.CommandName(cmd), err), code: exitCondition}
 	}
 	if preview.Obstacle == "" {
 		return nil
@@ -101,7 +109,7 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 	for _, warning := range preview.Warnings {
 		text.WriteString(warning + "\n")
 	}
-	if preview.Reasons[repair.Leased]+preview.Reasons[repair.ProgramState] > 0 && cmd.Name != "restore" {
+	if preview.Reasons[repair.Leased]+preview.Reasons[repair.ProgramState] > 0 && cmd.Name != "restore" && !preview.SkipsAll {
 		text.WriteString("To write the keys of a program that is stopped, or that uses no locks, select only them, and add --include-leased.\n")
 	}
 	return text.String()

@@ -67,7 +67,7 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return err
 	}
 
-	result := inspect.RevertResult{Skipped: preview.Skipped.Len()}
+	var result inspect.RevertResult
 	text := "Nothing was changed.\n"
 	if preview.Len() > 0 {
 		if result, err = applyRevert(ctx, cmd, c, query, preview); err != nil {
