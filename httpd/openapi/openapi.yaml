@@ -2156,6 +2156,7 @@ components:
         unchanged: {type: integer, description: The number of keys that already have the wanted contents.}
         growth: {type: integer, format: int64, description: The bytes by which the store grows.}
         warnings: {$ref: "#/components/schemas/Strings"}
+        irreversible: {type: boolean, description: The replaced v3 values do not fit in the history.}
         obstacle: {type: string, description: Why the repair cannot be applied.}
         skips_all: {type: boolean, description: The obstacle is that all keys that differ are skipped.}
     RevertResult:

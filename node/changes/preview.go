@@ -26,6 +26,8 @@ type Preview struct {
 	Growth int64 `json:"growth"`
 	// Warnings are sentences for the operator about the skipped keys and the risks.
 	Warnings []string `json:"warnings"`
+	// Irreversible is set if the replaced v3 values do not fit in the history.
+	Irreversible bool `json:"irreversible,omitempty"`
 	// Obstacle is why the repair cannot be applied, or "".
 	Obstacle string `json:"obstacle,omitempty"`
 	// SkipsAll is set if the obstacle is [AllSkipped].
@@ -126,6 +128,7 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	switch limit := usage.V3HistoryLimit(); {
 	case p.historyBytes == 0:
 	case lastBytes+p.historyBytes > limit:
+		p.Irreversible = true
 		p.Warnings = append(p.Warnings,
 			"The replaced values do not fit in the history, so this repair cannot be undone. Save a snapshot or raise the quota first.")
 	case historyBytes+p.historyBytes > limit:

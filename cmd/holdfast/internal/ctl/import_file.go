@@ -175,6 +175,9 @@ func writePlan(ctx context.Context, cmd *cli.Command, c *client.Client, source, 
 		result.ConflictKeys = append(result.ConflictKeys, []byte(key))
 	}
 	text := fmt.Sprintf("Keys imported: %d.\n", result.Imported)
+	if plan.Preview.Irreversible {
+		written.Revisions = nil
+	}
 	for ranges := range slices.Chunk(revisionRanges(written.Revisions), inspect.MaxRevisionRanges) {
 		undo := newCommandLine(cmd, "revert").keys(prefix, true).add("revision", strings.Join(ranges, ","))
 		if plan.Rule.IncludeLeased {

@@ -74,7 +74,9 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			return err
 		}
 	}
-	if result.Reverted > 0 {
+	if result.Reverted > 0 && preview.Irreversible {
+		text = fmt.Sprintf("Keys reverted: %d.\n", result.Reverted)
+	} else if result.Reverted > 0 {
 		undo := revertLine(cmd).add("revision", result.Revision).copy("include-leased")
 		text = fmt.Sprintf("Keys reverted: %d. To undo this: %v\n", result.Reverted, undo)
 	}
