@@ -302,7 +302,7 @@ func TestClientAgentReportsClusterHealth(t *testing.T) {
 				return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
 			}, responseTimeout, time.Millisecond)
 		}
-		const none = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
+		const none = "no known servers; run 'holdfast join --endpoints URL ADDRESS' with this node's client URL and a server's peer address"
 		shows("unknown", none)
 		d.set(1, 2, 3)
 		shows("healthy", "")

@@ -102,7 +102,7 @@ func TestConsulClientCallsWork(t *testing.T) {
 // testRemovals removes a failed server and makes another server leave.
 func testRemovals(t *testing.T, a, b, c *consulNode, ids map[string]string) {
 	require.ErrorContains(t, a.Agent().ForceLeave("nobody"), "No node found with name 'nobody'")
-	require.ErrorContains(t, a.Agent().ForceLeave("b"), "run 'holdfast leave' on that node")
+	require.ErrorContains(t, a.Agent().ForceLeave("b"), "run 'holdfast leave --endpoints URL' with its client URL")
 	require.ErrorContains(t, a.Operator().RaftRemovePeerByID("77", nil), `id "77" was not found in the Raft configuration`)
 	require.ErrorContains(t, a.Operator().RaftRemovePeerByAddress("10.0.0.1:1", nil), `address "10.0.0.1:1" was not found`)
 	require.NoError(t, b.Kill())

@@ -95,7 +95,7 @@ func (q *querier) statusOfJoiner(ctx context.Context, addr string, id uint64) (*
 		return nil, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server",
 			server.label())
 	case server.Waits:
-		return nil, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node",
+		return nil, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join --endpoints URL ADDRESS' with that node's client URL and a member's peer address",
 			server.label())
 	}
 	return server, nil

@@ -33,8 +33,8 @@ func (c *Config) bootstrapIgnoredForMember() string {
 }
 
 func (c *Config) bootstrapIgnoredForCluster(r reply) string {
-	return fmt.Sprintf("settings: --bootstrap and --bootstrap-expect are ignored because the cluster at %s lists %s as a member; to rejoin it, remove the flag, and run 'holdfast join %s' on this server; to create a new cluster, stop the old members, and restart this server",
-		r.addr, c.Name, r.addr)
+	return fmt.Sprintf("settings: --bootstrap and --bootstrap-expect are ignored because the cluster at %s lists %s as a member; to rejoin it, remove the flag, and run '%s'; to create a new cluster, stop the old members, and restart this server",
+		r.addr, c.Name, c.joinCommand(r.addr))
 }
 
 func bootstrapIgnoredForOldData(dir string) string {
@@ -198,11 +198,21 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 
+// joinCommand returns the command that makes this node join the cluster at a peer address. It specifies the endpoint,
+// because an operator's environment usually lists those of the whole cluster.
+func (c *Config) joinCommand(addr string) string {
+	endpoint := "URL"
+	if len(c.ClientURLs) > 0 {
+		endpoint = c.ClientURLs[0]
+	}
+	return fmt.Sprintf("holdfast join --endpoints %s %s", endpoint, addr)
+}
+
 // errRemoved returns the error for a member that was removed from its cluster.
 func (c *Config) errRemoved(id uint64) error {
 	if c.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'",
-			c.DataDir, id, replica.ErrRemoved)
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run '%s' with a member's peer address",
+			c.DataDir, id, replica.ErrRemoved, c.joinCommand("ADDRESS"))
 	}
 	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
 		c.DataDir, id, replica.ErrRemoved)

@@ -41,7 +41,7 @@ const (
 )
 
 var (
-	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join' on the new node with this member's peer address")
+	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join --endpoints URL ADDRESS' with the new node's client URL and this member's peer address")
 	errNotAdded = errors.New("the server was not added")
 )
 

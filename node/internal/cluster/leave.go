@@ -188,7 +188,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
 			len(matches), name, matches[0].PeerAddr, matches[1].PeerAddr))
 	case mgr.isResponding(ctx, &matches[0], nodes, local):
-		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, matches[0].label())
+		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave --endpoints URL' with its client URL", ErrAlive, matches[0].label())
 	case ctx.Err() != nil: // a canceled query does not show that the node is down
 		return fmt.Errorf("remove %s: %w (%w)", matches[0].label(), replica.ErrTimeout, ctx.Err())
 	}

@@ -298,7 +298,7 @@ func TestForceLeaveRemovesOnlyUnresponsiveNodes(t *testing.T) {
 		require.ErrorIs(t, b.ForceLeave(ctx, guestCaller, "nobody", false), ErrNoNode)
 		err := b.ForceLeave(ctx, guestCaller, "d", false)
 		require.ErrorIs(t, err, ErrAlive)
-		require.ErrorContains(t, err, "run 'holdfast leave' on that node")
+		require.ErrorContains(t, err, "run 'holdfast leave --endpoints URL' with its client URL")
 		id := d.Member().ID()
 		d.end()
 		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
@@ -351,7 +351,7 @@ func TestRemovedServerRestartsWithoutCluster(t *testing.T) {
 		d = c.start("d", func(cfg *Config) { cfg.Fatal = func(err error) { fatal <- err } })
 		err := <-fatal
 		require.ErrorIs(t, err, replica.ErrRemoved)
-		require.ErrorContains(t, err, "run 'holdfast join'")
+		require.ErrorContains(t, err, "run 'holdfast join --endpoints http")
 		d.end()
 		d = c.start("d", nil)
 		require.Nil(t, d.Member())

@@ -133,8 +133,8 @@ func (r *reconciler) logIfAlone() {
 		mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
 		return
 	}
-	mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
-		mgr.cfg.peerAddr())
+	mgr.logf("no known peers: waiting to join a cluster; run '%s' with a member's peer address, or 'holdfast join --endpoints URL %s' with a member's client URL",
+		mgr.cfg.joinCommand("ADDRESS"), mgr.cfg.peerAddr())
 }
 
 // logLeader logs leader changes.

@@ -102,7 +102,7 @@ var (
 	// ErrNoConsent means that authentication is on and root has not approved a new member.
 	ErrNoConsent = errors.New("authentication is enabled, so adding a server requires root credentials")
 	// ErrClearText means that a credential was not sent because the peer connection is not encrypted.
-	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS or --encrypt (see docs/guides/tls.md), or run 'holdfast join' as root on a member")
+	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS or --encrypt (see docs/guides/tls.md), or run 'holdfast join --endpoints URL ADDRESS' as root, with a member's client URL and this server's peer address")
 )
 
 // DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
@@ -179,8 +179,8 @@ func (mgr *Manager) acceptIntroduction(intro *introduction) error {
 		return ErrNotJoined
 	case intro.Cluster != 0 && !mgr.mayJoin(intro.Cluster, intro.Lineage):
 		return fmt.Errorf(
-			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
-			mgr.cfg.Name, intro.PeerAddr)
+			"%s is waiting to join a different cluster; to override this, run '%s'",
+			mgr.cfg.Name, mgr.cfg.joinCommand(intro.PeerAddr))
 	}
 	mgr.querier.contacts.add(intro.PeerAddr, intro.Cluster)
 	mgr.wake()

@@ -283,7 +283,7 @@ func (t *viewTracker) servers() []Node {
 	return slices.DeleteFunc(slices.Clone(t.view.Load().members), func(n Node) bool { return n.Status != Alive })
 }
 
-const noServers = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
+const noServers = "no known servers; run 'holdfast join --endpoints URL ADDRESS' with this node's client URL and a server's peer address"
 
 // clientHealth returns the health of a client agent's cluster.
 func (t *viewTracker) clientHealth() health.Report {

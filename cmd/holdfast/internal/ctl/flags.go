@@ -39,7 +39,7 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 func requireOneEndpoint(cmd *cli.Command) error {
 	if n := len(cmd.StringSlice("endpoints")); n > 1 {
 		return program.Usage(cmd,
-			"this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
+			"this command requires a single endpoint, but %d were given; set --endpoints to the client URL of the node that it applies to", n)
 	}
 	return nil
 }
