@@ -99,6 +99,9 @@ func (e *ProtocolError) Error() string {
 	if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
 		return fmt.Sprintf("access denied (status %d): %s", e.Status, e.Body)
 	}
+	if IsTurnedOff(e) {
+		return turnedOff
+	}
 	if e.tooLarge {
 		return fmt.Sprintf("the response exceeds %d bytes", MaxResponseBytes)
 	}
@@ -106,6 +109,14 @@ func (e *ProtocolError) Error() string {
 		return fmt.Sprintf("%.500s (status %d)", e.message, e.Status)
 	}
 	return fmt.Sprintf("not an etcd v2 response (status %d): %q", e.Status, e.Body)
+}
+
+const turnedOff = "this API is turned off in the node's configuration"
+
+// IsTurnedOff reports whether a node does not serve the API of a request: the v2 keys, or the v3 JSON gateway.
+func IsTurnedOff(err error) bool {
+	failure, ok := errors.AsType[*ProtocolError](err)
+	return ok && failure.Status == http.StatusNotFound && strings.HasSuffix(failure.Body, turnedOff)
 }
 
 // isTooLarge reports whether a response exceeded MaxResponseBytes.

@@ -21,6 +21,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
+// These errors are wrapped if the client lacks a permission in one of the key spaces, or if its API is turned off.
+var (
+	ErrNoV2Access = errors.New("cannot access the selected v2 keys")
+	ErrNoV3Access = errors.New("cannot access the selected v3 keys")
+)
+
 // Plan is what importing a [File] would do to a cluster.
 type Plan struct {
 	Preview *changes.Preview
@@ -52,11 +58,11 @@ type comparison struct {
 func (f *File) Compare(ctx context.Context, c *client.Client, includeLeased bool, lister changes.Lister) (*Plan, error) {
 	found := &comparison{client: c, dirs: map[string]*client.Node{}}
 	if err := found.readNodes(ctx, f.V2); err != nil {
-		return nil, err
+		return nil, accessError(ErrNoV2Access, err)
 	}
 	revision, err := found.readKeys(ctx, f)
 	if err != nil {
-		return nil, err
+		return nil, accessError(ErrNoV3Access, err)
 	}
 	if !includeLeased {
 		if includeLeased, err = found.clusterIsEmpty(ctx); err != nil {
@@ -218,8 +224,11 @@ func (c *comparison) clusterIsEmpty(ctx context.Context) (bool, error) {
 	}
 	if err == nil && keys.Count == 0 {
 		root, err = c.client.GetKey(ctx, "/", url.Values{"quorum": {"true"}})
+		if client.IsTurnedOff(err) { // no program can be using v2 keys there
+			err = nil
+		}
 	}
-	if isDenial(err) {
+	if isInaccessible(err) {
 		return false, nil
 	}
 	return keys.Count == 0 && len(leases.Leases) == 0 && len(root.Node.Nodes) == 0, err
@@ -243,6 +252,21 @@ func readUsage(ctx context.Context, c *client.Client) (_ kernel.Usage, historyBy
 		return kernel.Usage{}, 0, fmt.Errorf("read the quota: %w", err)
 	}
 	return kernel.Usage{Size: quota.Size, Quota: quota.Quota}, quota.History, nil
+}
+
+// accessError adds ErrNoV2Access or ErrNoV3Access to an error that has this meaning.
+func accessError(noAccess, err error) error {
+	if isInaccessible(err) {
+		return fmt.Errorf("%w: %w", noAccess, err)
+	}
+	return err
+}
+
+func isInaccessible(err error) bool {
+	if storeErr, ok := errors.AsType[*client.StoreError](err); ok && storeErr.Code != 0 {
+		return hasCode(err, kernel.CodeUnauthorized) // other v2 errors have status 403 too
+	}
+	return isDenial(err) || client.IsTurnedOff(err)
 }
 
 func isDenial(err error) bool {

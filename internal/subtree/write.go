@@ -46,7 +46,7 @@ type writer struct {
 // To finish an import that has failed, compare the file again.
 func (p *Plan) Write(ctx context.Context, c *client.Client, progress func(written int)) (Result, error) {
 	if err := p.check(ctx, c); err != nil {
-		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, err)
+		return Result{}, fmt.Errorf("%w: %w", ErrNotStarted, accessError(ErrNoV3Access, err))
 	}
 	w := &writer{client: c, progress: progress, keepIDs: p.Rule.NewCluster, leases: map[int64]int64{}}
 	var queued, shrinking, growing []write
@@ -165,7 +165,7 @@ func (w *writer) writeNode(ctx context.Context, n write) error {
 	case hasCode(err, kernel.CodeNodeExist, kernel.CodeTestFailed, kernel.CodeKeyNotFound, kernel.CodeNotFile, kernel.CodeNotDir):
 		w.Conflicts = append(w.Conflicts, n.Key)
 	default:
-		return fmt.Errorf("v2 key %.200q: %w", n.Key, err)
+		return accessError(ErrNoV2Access, fmt.Errorf("v2 key %.200q: %w", n.Key, err))
 	}
 	return nil
 }

@@ -54,6 +54,9 @@ func requestError(what string, c *client.Client, err error) error {
 			"set --username to a user with the root role, and check the password")
 	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
 		return commandError(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
+	case errors.As(err, &protocol) && client.IsTurnedOff(err):
+		return commandError(what, protocol.Endpoint, err,
+			"commands for v2 keys (--api 2) require a node with --enable-v2, and those for v3 keys require --enable-grpc-gateway")
 	case errors.As(err, &protocol):
 		return commandError(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
 	}

@@ -147,7 +147,7 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 	}
 	plan, err := file.Compare(ctx, c, cmd.Bool("include-leased"), changes.Lister{KeysOnly: cmd.Bool("keys-only"), Reveal: cmd.Bool("reveal")})
 	if err != nil {
-		return requestError("import", c, err)
+		return suggestKeySpace(file, requestError("import", c, err))
 	}
 	if err := showPreview(cmd, "To import the keys, and keep all others", plan.Preview, plan.Preview); err != nil || cmd.Bool("dry-run") {
 		return err
@@ -158,7 +158,19 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 	if err := confirmRepair(ctx, cmd, sameCommandConfirmed); err != nil {
 		return err
 	}
-	return writePlan(ctx, cmd, c, source, string(file.Prefix), plan)
+	return suggestKeySpace(file, writePlan(ctx, cmd, c, source, string(file.Prefix), plan))
+}
+
+// suggestKeySpace adds advice to the error of an import that has keys of both APIs, and cannot access one of them. Omitting
+// those keys is the operator's decision.
+func suggestKeySpace(file *subtree.File, err error) error {
+	switch {
+	case errors.Is(err, subtree.ErrNoV2Access) && len(file.V3) > 0:
+		return fmt.Errorf("%w; to import only the v3 keys, add --v3", err)
+	case errors.Is(err, subtree.ErrNoV3Access) && len(file.V2) > 0:
+		return fmt.Errorf("%w; to import only the v2 keys, add --v2", err)
+	}
+	return err
 }
 
 // writePlan executes the import of keys that start with prefix, and prints the result, even if it is incomplete.
