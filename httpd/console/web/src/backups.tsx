@@ -434,6 +434,7 @@ function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps
   // A dry run reads the whole backup, so it runs only on request.
   const [checked, setChecked] = useState<DryRun & { of: string }>();
   const dryRun = checked?.of === JSON.stringify(json) ? checked : undefined;
+  const skipsProgramKeys = dryRun?.preview.reasons.leased || dryRun?.preview.reasons.program_state;
   const post = (dry_run: boolean) => request<DryRun>("POST", "/api/v1/restore", { json: { ...json, dry_run }, signal: unlimited() });
   const check = async () => {
     const result = await post(true).catch((error) => Promise.reject(new Error(error.message))); // it cannot have changed anything
@@ -466,7 +467,7 @@ function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps
           <Warnings
             warnings={[...dryRun.warnings, ...dryRun.tables.filter((t) => t.status === "skipped").map((t) => `table ${t.name} exists, and is skipped`)]}
           />
-          <Plan preview={dryRun.preview} />
+          <Plan preview={dryRun.preview} insist={skipsProgramKeys ? 'To write them anyway, choose "Replace all of its keys".' : undefined} />
         </>
       )}
     </Dialog>

@@ -18,7 +18,9 @@ export interface Preview extends ChangeList {
   reasons: Partial<Record<Reason, number>>;
   unchanged: number;
   warnings: string[];
+  irreversible?: boolean;
   obstacle?: string;
+  skips_all?: boolean;
 }
 
 const reasons = {
@@ -102,12 +104,16 @@ export function Changes({ list, label, named, onReveal }: { list: ChangeList; la
   );
 }
 
-/** Shows a preview. The warnings come first, so that a long list does not hide them. */
-export const Plan = ({ preview, onReveal }: { preview: Preview; onReveal?: () => void }) => (
+/** Shows a preview. The warnings come first, so that a long list does not hide them. `insist` is how to write skipped keys. */
+export const Plan = ({ preview, insist, onReveal }: { preview: Preview; insist?: string; onReveal?: () => void }) => (
   <>
-    {preview.obstacle && <Notice tone="bad">{sentence(`this cannot be applied: ${preview.obstacle}`)}</Notice>}
+    {preview.obstacle && (
+      <Notice tone="bad">
+        {sentence(`this cannot be applied: ${preview.obstacle}`)} {preview.skips_all && insist}
+      </Notice>
+    )}
     <Warnings warnings={preview.warnings} />
-    {countOf(preview) === 0 && (
+    {countOf(preview) === 0 && !preview.skips_all && (
       <Notice tone="neutral">No key would change. {preview.unchanged > 0 && `Already in the earlier state: ${plural(preview.unchanged, "key")}.`}</Notice>
     )}
     {countOf(preview) > 1 && (

@@ -47,7 +47,7 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
   const [text, setText] = useState(since);
   const [reveal, setReveal] = useState(false);
   const [wantsLeased, setWantsLeased] = useState(false);
-  const [result, setResult] = useState<Result>();
+  const [result, setResult] = useState<Result & { irreversible?: boolean }>();
   const { revision, action, author } = selection;
   const after = useDebounced(text.trim());
   const path = (parameters: Record<string, Bytes | undefined>) => `/v1/revert?${query({ ...selection, ...parameters })}`;
@@ -65,7 +65,7 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
     return (
       <Dialog title={result.conflicts + result.skipped > 0 ? "Some keys were not reverted" : "Revert complete"} onClose={onClose}>
         <Report result={result} />
-        {result.reverted > 0 && (
+        {result.reverted > 0 && !result.irreversible && (
           <div class="toolbar">
             <span class="muted">The revert is revision {result.revision}.</span>
             <button type="button" onClick={() => onUndo(result.revision)}>
@@ -82,8 +82,9 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
   const preview = leased ? withLeased : plain;
   const writes = preview ? countOf(preview) : 0;
   const overwrites = preview ? overwritesOf(preview) : 0;
-  const apply = async ({ from, to }: RevertPreview) => {
-    setResult(await request<Result>("POST", path({ from, to, include_leased: String(leased) }), { signal: AbortSignal.timeout(revertTimeout) }));
+  const apply = async ({ from, to, irreversible }: RevertPreview) => {
+    const applied = await request<Result>("POST", path({ from, to, include_leased: String(leased) }), { signal: AbortSignal.timeout(revertTimeout) });
+    setResult({ ...applied, irreversible });
     return "keep open";
   };
   return (
@@ -111,11 +112,11 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
       )}
       {withLeased && (
         <Checkbox checked={leased} onValue={setWantsLeased}>
-          Include keys with a lease, which can move a lock or a leader key
+          Include keys with a lease and the state of running programs, which can move a lock or a leader key
         </Checkbox>
       )}
       <Failure error={error} />
-      {preview && <Plan preview={preview} onReveal={() => setReveal(true)} />}
+      {preview && <Plan preview={preview} insist={withLeased && "To write them anyway, select the option above."} onReveal={() => setReveal(true)} />}
     </Dialog>
   );
 }

@@ -268,6 +268,7 @@ test("a row reverts only its revision and skips leased keys, and the revert can 
   await write("renewed", "leader"); // the option would no longer change anything
   await button(`Revert revision ${revision}`).click();
   await see("db/leader", dialog().getByLabel("Skipped keys"));
+  await see("all keys that differ are skipped", dialog());
   assert.equal(await leased().count(), 0);
   await submit("Close");
   await api("POST", "/v3/lease/revoke", { ID: lease });
