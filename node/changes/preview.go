@@ -130,10 +130,10 @@ func (p *Preview) Finish(usage kernel.Usage, historyBytes, lastBytes int64) {
 	case lastBytes+p.historyBytes > limit:
 		p.Irreversible = true
 		p.Warnings = append(p.Warnings,
-			"The replaced values do not fit in the history, so this repair cannot be undone. Save a snapshot or raise the quota first.")
+			"The replaced values do not fit in the history, so this repair cannot be undone. Save a snapshot first.")
 	case historyBytes+p.historyBytes > limit:
 		p.Warnings = append(p.Warnings,
-			"This repair compacts the oldest history, which can then no longer be reverted. To keep it, raise the quota first.")
+			"This repair compacts the oldest history, which can then no longer be reverted. If you need any of it, revert that first.")
 	}
 }
 

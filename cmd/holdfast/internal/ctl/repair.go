@@ -72,7 +72,7 @@ func showPreview(cmd *cli.Command, heading string, preview *changes.Preview, doc
 	if preview.Obstacle == "" {
 		return nil
 	}
-	err := fmt.Errorf("%s: %s; nothing was changed; resolve this (\"holdfast quota set\" raises a quota), and run the command again",
+	err := fmt.Errorf("%s: %s; nothing was changed; resolve this (\"holdfast quota get\" shows how to raise the quota), and run the command again",
 		program.CommandName(cmd), preview.Obstacle)
 	return codedError{error: err, code: exitCondition}
 }

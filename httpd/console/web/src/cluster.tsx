@@ -44,8 +44,12 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
     /of its quota/,
     (_, { holdfast }) => [
       ["Find the largest keys.", holdfast("du")],
-      ["Raise the quota if the members have enough memory.", holdfast("quota", "set", "SIZE")],
+      ["See what limits the quota, and how to raise it.", holdfast("quota", "get")],
     ],
+  ],
+  [
+    /^member (\S+) .*has enough .*; increase its (memory|disk size)/,
+    ([, name, resource]) => [[`Increase the ${resource} of ${name}, and restart it.`, "systemctl restart holdfast"]],
   ],
   [/certificate .*\("(.*?)"\) expire/, ([, name], { holdfast }) => [["Renew the certificate in the CA's directory.", holdfast("cert", "renew", name)]]],
   [/restore is waiting/, (_, { holdfast }) => [["Start that member, or cancel the restore.", holdfast("backup", "restore", "--cancel")]]],
