@@ -281,11 +281,11 @@ func TestRootUserCannotLoseRootRole(t *testing.T) {
 	})
 }
 
-// The longest password can be sent back. A longer one is refused, since its user could never log in.
+// The longest password can be sent back. A longer one is rejected, because bcrypt would truncate it.
 func TestOverlongPasswordIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := secured(t)
-		longest := strings.Repeat("p", auth.MaxBytes-len("bob"))
+		longest := strings.Repeat("p", auth.MaxPasswordBytes)
 		for password, status := range map[string]int{longest + "p": 400, longest: 201} {
 			resp, body := f.dial().roundTrip("PUT", "/v2/auth/users/bob", `{"user":"bob","password":"`+password+`"}`, basicAuth("root"))
 			require.Equal(t, status, resp.StatusCode, body)
@@ -321,7 +321,7 @@ func TestConcurrentAccessChangesAreAllApplied(t *testing.T) {
 		wg.Wait()
 		_, body := f.dial().roundTrip("GET", "/v2/auth/users", "", basicAuth("root"))
 		assert.Equal(t, users+2, strings.Count(body, `"user":`))
-		assert.NotContains(t, body, "argon2id")
+		assert.NotContains(t, body, "$2b$")
 	})
 }
 

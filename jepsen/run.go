@@ -73,8 +73,6 @@ type Run struct {
 	// SmallLimits reports whether members ran with lower limits than in production, for example on events buffered per
 	// client.
 	SmallLimits bool
-	// PasswordKiB, if nonzero, overrides the memory parameter recorded in password hashes.
-	PasswordKiB uint32
 	// Complete reports whether all clients finished, so that History contains every operation that was started.
 	Complete bool
 

@@ -35,9 +35,8 @@ type Config struct {
 	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default
 	// is DefaultLoginTimeout, and the maximum MaxLoginTimeout.
 	LoginTimeout time.Duration
-	// PasswordHashKiB is the memory cost of a password hash. Zero selects 19 MiB. Only tests should set it: passwords that
-	// were stored with another cost do not match.
-	PasswordHashKiB uint32
+	// BcryptCost is the cost of the password hashes that this node creates; see [auth.NewChecker]. Zero selects the default.
+	BcryptCost int
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int
 }

@@ -85,7 +85,7 @@ func New(cfg Config) *Node {
 		cfg.SnapshotRetain = min(cmp.Or(cfg.Schedule.Retain, health.RetainAll), health.RetainAll)
 	}
 	cfg.Replica.Meter = load.NewMeter()
-	n := &Node{cfg: cfg, passwords: auth.NewChecker(cfg.PasswordHashKiB), joined: make(chan struct{})}
+	n := &Node{cfg: cfg, passwords: auth.NewChecker(cfg.BcryptCost), joined: make(chan struct{})}
 	n.done, n.finish = context.WithCancelCause(context.Background())
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n

@@ -51,7 +51,7 @@ func OutcomeOf(err error) Outcome {
 // error that has no such meaning by itself is marked with request.Reject where it occurs.
 var rejections = []error{
 	kernel.ErrLimit, kernel.ErrMalformed, request.ErrUnreadable,
-	ErrForbidden, ErrAccessUnknown, ErrAuthDisabled, auth.ErrBusy, auth.ErrWrong,
+	ErrForbidden, ErrAccessUnknown, ErrAuthDisabled, auth.ErrBusy, auth.ErrWrong, auth.ErrPasswordTooLong,
 	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
 	ErrNoNode, ErrAlive, ErrStillMember, ErrNoConsent, ErrTwoClusters, cluster.ErrClearText,
 	ErrNoCandidate, members.ErrNoSuccessor, replica.ErrEmpty,

@@ -71,7 +71,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 }
 
 // HashPassword returns the hash of a password for [auth.UserUpdate]. Hashing is slow by design, so calls are queued. It
-// returns [auth.ErrBusy] if the queue is full.
+// returns [auth.ErrBusy] if the queue is full, and [auth.ErrPasswordTooLong] for a password that bcrypt would truncate.
 func (m *Member) HashPassword(c Caller, password string) (string, error) {
 	return m.node.passwords.Hash(password, c.Client)
 }

@@ -102,11 +102,7 @@ func (m *machine) environment() (env []string) {
 	set(member && p.Priorities != plan.Priorities{}, build.PrioritiesEnv, p.Priorities.Variable())
 	set(member && !p.NoDelays, build.DelayEnv, d.delays(who))
 	set(member && !p.NoDelays && p.Preempts, build.InterruptsEnv, d.interrupts(who, p.PreemptsOften))
-	// Members hash passwords even in runs without users, to reject generated logins. The recovery drill must hash them
-	// the same way, to verify the passwords on the recovered disk.
-	cheapHashes := []limits.Value{{Limit: plan.PasswordMemory, Value: plan.MinPasswordMemory}}
-	set(member, limits.Variable, limits.Encode(append(cheapHashes, p.Limits...)))
-	set(m.Name == drillName || m.Name == outsiderName, limits.Variable, limits.Encode(cheapHashes))
+	set(member, limits.Variable, limits.Encode(p.Limits))
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	overrides := note.Overrides{}
 	if member && p.MinCapacityBytes > 0 {

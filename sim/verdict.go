@@ -155,7 +155,6 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Addrs:          map[string]string{},
 		Complete:       finished,
 		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
-		PasswordKiB:    uint32(cmp.Or(w.plan.Limit(plan.PasswordMemory), plan.MinPasswordMemory)),
 		SmallLimits:    len(w.plan.Limits) > 0,
 		AutoCompaction: w.plan.AutoCompaction(),
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,

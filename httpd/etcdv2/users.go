@@ -2,7 +2,6 @@ package etcdv2
 
 import (
 	"context"
-	"fmt"
 
 	"holdfast/httpd"
 	"holdfast/kernel/access"
@@ -123,9 +122,8 @@ func (u *user) validate(name string) (problem string) {
 		return "User JSON name does not match the name in the URL"
 	case grantsOrRevokes && len(u.Roles) > 0:
 		return "User JSON contains both roles and grant/revoke"
-	case u.Password != "" && len(name)+len(u.Password) > auth.MaxBytes:
-		return fmt.Sprintf(
-			"auth: The user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
+	case len(u.Password) > auth.MaxPasswordBytes:
+		return "auth: " + auth.ErrPasswordTooLong.Error()
 	}
 	return ""
 }

@@ -74,9 +74,8 @@ func (c *call) hashPassword(name, password, bcryptHash string) (string, error) {
 		return "", rpctypes.ErrGRPCUserEmpty
 	case bcryptHash != "":
 		return "", status.Error(codes.Unimplemented, "holdfast does not accept bcrypt hashes; send the password instead")
-	case len(name)+len(password) > auth.MaxBytes:
-		return "", status.Errorf(codes.InvalidArgument,
-			"the user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
+	case len(password) > auth.MaxPasswordBytes:
+		return "", status.Error(codes.InvalidArgument, auth.ErrPasswordTooLong.Error())
 	case password == "":
 		return "", nil
 	}

@@ -233,6 +233,8 @@ func TestAuthAPIManagesUsersAndRoles(t *testing.T) {
 			"/auth/authenticate", `{"name": "cert"}`, failed,
 			"/auth/authenticate", `{"name": "none", "password": "x"}`, failed,
 			"/auth/user/add", `{"name": "b", "hashedPassword": "x"}`, "501 ...",
+			"/auth/user/add", `{"name": "b", "password": "`+strings.Repeat("p", 73)+`"}`, "400 ...",
+			"/auth/user/changepw", `{"name": "ann", "password": "`+strings.Repeat("p", 73)+`"}`, "400 ...",
 			"/auth/user/list", ``, `200 {"header":{"revision":"1"},"users":["ann","cert","root"]}`,
 			"/auth/user/delete", `{"name": "root"}`, invalid,
 			"/auth/user/revoke", `{"name": "root", "role": "root"}`, invalid,

@@ -2481,7 +2481,7 @@ components:
       required: [user]
       properties:
         user: {type: string, description: Must match the name in the path.}
-        password: {type: string, format: password, writeOnly: true}
+        password: {type: string, format: password, writeOnly: true, description: At most 72 bytes.}
         roles: {$ref: "#/components/schemas/Strings"}
         grant: {$ref: "#/components/schemas/Strings"}
         revoke: {$ref: "#/components/schemas/Strings"}
@@ -2827,7 +2827,7 @@ components:
           description: The administrator to create or to authenticate as.
           properties:
             username: {type: string}
-            password: {type: string, format: password}
+            password: {type: string, format: password, description: At most 72 bytes for a new cluster.}
         node:
           type: object
           properties:

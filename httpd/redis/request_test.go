@@ -89,6 +89,11 @@ func TestInvalidBootstrapRequestsAreRejected(t *testing.T) {
 			`{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`,
 			"credentials",
 		},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "credentials": {"username": "a", "password": "` + long[:73] + `"}}`,
+			"credentials.password",
+		},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a", "rack_aware": true}, ` + users + `}`, "node.identity.rack_id"},
 		{
 			bootstrap.CreateCluster,

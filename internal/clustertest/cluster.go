@@ -86,7 +86,7 @@ func (c *Cluster) Add() *Node {
 	name := fmt.Sprint("n", len(c.Nodes)+1)
 	host := c.Network.Host(name)
 	n := &Node{ClientNetwork: host, ClientAddr: name + ":2379", cluster: c}
-	n.Config.PasswordHashKiB = auth.MinHashKiB
+	n.Config.BcryptCost = auth.MinBcryptCost
 	n.Config.Config = node.ClusterConfig{
 		Name:       name,
 		Build:      "0.0.0-test",

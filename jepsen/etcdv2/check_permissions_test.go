@@ -1,13 +1,12 @@
 package etcdv2
 
 import (
-	"encoding/base64"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/crypto/argon2"
+	"golang.org/x/crypto/bcrypt"
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/internal/access"
@@ -54,10 +53,13 @@ func (s *runBuilder) prepare() {
 	}
 }
 
-// hashOf returns a cheap argon2id hash.
+// hashOf returns a cheap hash with a new salt.
 func hashOf(password string) string {
-	return "$argon2id$v=19$m=8,t=1,p=1$c2FsdA$" +
-		base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), []byte("salt"), 1, 8, 1, 32))
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.MinCost)
+	if err != nil {
+		panic(err)
+	}
+	return string(hash)
 }
 
 // allow grants or revokes the visitor's read and write permission on /access/a.
@@ -401,11 +403,9 @@ func TestAmbiguousPermissionChangeIsAccepted(t *testing.T) {
 	s.allow(true)
 	first := len(s.Run.Management)
 	s.allow(true) // changes nothing, as would setting the visitor's current password
-	rehashed := "$argon2id$v=19$m=8,t=1,p=1$cGVwcGVy$" +
-		base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(jepsen.Visitor), []byte("pepper"), 1, 8, 1, 32))
 	s.requestChange(putUser(access.UserRequest{User: jepsen.Visitor, Password: jepsen.Visitor}), s.Kernel.Access().WithUser(kernelaccess.User{
 		Name:     jepsen.Visitor,
-		Password: rehashed,
+		Password: hashOf(jepsen.Visitor),
 		Roles:    []string{jepsen.Visitor},
 	}))
 	r := s.End()

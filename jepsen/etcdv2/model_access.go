@@ -87,7 +87,7 @@ func newAccessState(r *jepsen.Run, a *jepsen.Access) accessState {
 		from:   a.LogIndex,
 		at:     a.At,
 		run:    r,
-		model:  &access.State{Access: &a.Is, PasswordKiB: r.PasswordKiB},
+		model:  &access.State{Access: &a.Is},
 		Access: a,
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/crypto/bcrypt"
 )
 
 func basic(name, password string) []byte {
@@ -23,10 +24,17 @@ func basic(name, password string) []byte {
 
 var client = fair.Client{Host: "127.0.0.1"}
 
+func hashOf(t *testing.T, password string) string {
+	t.Helper()
+	hash, err := hashPassword(password, MinBcryptCost)
+	require.NoError(t, err)
+	return hash
+}
+
 // A user authenticates by name and password until the password changes or the user is deleted. The second check uses
 // the cache.
 func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
-	c := NewChecker(0)
+	c := NewChecker(MinBcryptCost)
 	hash, err := c.Hash("a:b", client)
 	require.NoError(t, err)
 	again, err := c.Hash("a:b", client)
@@ -51,19 +59,67 @@ func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 	}
 	for _, changed := range []*access.Access{
 		a.WithoutUser("ann"),
-		a.WithUser(access.User{Name: "ann", Password: c.hasher.hash("new")}),
+		a.WithUser(access.User{Name: "ann", Password: hashOf(t, "new")}),
 		a.WithUser(access.User{Name: "ann", Password: "damaged"}),
+		a.WithUser(access.User{Name: "ann", Password: strings.Replace(hash, "$04$", "$31$", 1)}), // would take days
 	} {
 		_, err := c.Identify(changed, basic("ann", "a:b"), client)
 		assert.ErrorIs(t, err, ErrWrong)
 	}
 }
 
+func TestLongPasswordIsNeverTruncated(t *testing.T) {
+	c := NewChecker(MinBcryptCost)
+	longest := strings.Repeat("é", MaxPasswordBytes/2)
+	_, err := c.Hash(longest+"x", client)
+	require.ErrorIs(t, err, ErrPasswordTooLong)
+	hash, err := c.Hash(longest, client)
+	require.NoError(t, err)
+
+	a := new(access.Access).WithUser(access.User{Name: "ann", Password: hash})
+	for password, want := range map[string]error{longest: nil, longest + "x": ErrWrong, longest[:len(longest)-1]: ErrWrong} {
+		_, err := c.Verify(a, "ann", password, client)
+		assert.ErrorIs(t, err, want, len(password))
+	}
+}
+
+func TestPasswordThatEtcdTruncatedKeepsWorking(t *testing.T) {
+	c := NewChecker(MinBcryptCost)
+	truncated := strings.Repeat("p", MaxPasswordBytes)
+	hash, err := bcrypt.GenerateFromPassword([]byte(truncated), MinBcryptCost)
+	require.NoError(t, err)
+	a := new(access.Access).WithUser(access.User{Name: "ann", Password: string(hash)})
+	for _, rest := range []string{"x", "y"} {
+		_, err := c.Verify(a, "ann", truncated+rest, client)
+		require.NoError(t, err)
+		assert.Len(t, c.verified, 1)
+	}
+}
+
+func TestCostAppliesOnlyToNewHashes(t *testing.T) {
+	for configured, want := range map[int]int{0: 10, 3: 10, 4: 4, 14: 14, 31: 14} {
+		assert.Equal(t, want, NewChecker(configured).cost)
+	}
+
+	c := NewChecker(5)
+	hash, err := c.Hash("new", client)
+	require.NoError(t, err)
+	for _, hash := range []string{hash, unknownUserHash(c.cost)} {
+		cost, err := bcrypt.Cost([]byte(hash))
+		require.NoError(t, err)
+		assert.Equal(t, 5, cost)
+		// Any other error would be returned without the work of hashing.
+		assert.ErrorIs(t, bcrypt.CompareHashAndPassword([]byte(hash), nil), bcrypt.ErrMismatchedHashAndPassword)
+	}
+	_, err = c.Verify(new(access.Access).WithUser(access.User{Name: "ann", Password: hashOf(t, "old")}), "ann", "old", client)
+	assert.NoError(t, err)
+}
+
 // Any number of concurrent requests with the same password share one check.
 func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := NewChecker(0)
-		a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: c.hasher.hash("secret")})
+		c := NewChecker(MinBcryptCost)
+		a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hashOf(t, "secret")})
 		c.queue.Running = 1
 		require.True(t, c.queue.Acquire(client)) // nothing can be computed yet
 		failed := make(chan error, 2*MaxWaitingPerClient)
@@ -85,12 +141,12 @@ func TestConcurrentPasswordChecksAreDeduplicated(t *testing.T) {
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
 func TestPasswordCacheHasOneEntryPerUser(t *testing.T) {
-	c := NewChecker(0)
-	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: c.hasher.hash("p")})
+	c := NewChecker(MinBcryptCost)
+	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: hashOf(t, "p")})
 	_, err := c.Identify(a, basic("bob", "p"), client)
 	require.NoError(t, err)
 	for _, password := range []string{"old", "new"} {
-		a = a.WithUser(access.User{Name: "ann", Password: c.hasher.hash(password)})
+		a = a.WithUser(access.User{Name: "ann", Password: hashOf(t, password)})
 		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
 			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
 			require.NoError(t, err)
@@ -112,7 +168,7 @@ func FuzzParseBasic(f *testing.F) {
 
 // A token grants its role's permissions until it expires or is revoked. Its text needs no URL escaping.
 func TestTokenAuthenticatesUntilExpiredOrRevoked(t *testing.T) {
-	c := NewChecker(0)
+	c := NewChecker(MinBcryptCost)
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
 	expired, old := NewToken("dev", time.Now())
 	a := (&access.Access{}).WithToken(expired, 0).WithToken(valid, 0)
@@ -174,9 +230,9 @@ func TestTokenIDAcceptsIDOrCompleteToken(t *testing.T) {
 // A client whose queue is full cannot test passwords against the cache.
 func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := NewChecker(0)
+		c := NewChecker(MinBcryptCost)
 		guesser := fair.Client{Host: "guesser"}
-		a := new(access.Access).WithUser(access.User{Name: "root", Password: c.hasher.hash("right")})
+		a := new(access.Access).WithUser(access.User{Name: "root", Password: hashOf(t, "right")})
 		_, err := c.Identify(a, basic("root", "right"), fair.Client{})
 		require.NoError(t, err)
 
@@ -200,7 +256,7 @@ func TestThrottledClientCannotUsePasswordCache(t *testing.T) {
 
 // A password is recognized without hashing only from a client that has already proved it, so guessing stays slow.
 func TestRecognizeRequiresEarlierProofFromSameClient(t *testing.T) {
-	c := NewChecker(0)
+	c := NewChecker(MinBcryptCost)
 	hash, err := c.Hash("secret", client)
 	require.NoError(t, err)
 	token, text := NewToken("app", time.Time{})

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -43,9 +42,9 @@ const (
 
 // Checker verifies credentials. It is safe for concurrent use.
 type Checker struct {
-	key    [sha256.Size]byte // random key for hashCredentials, so that no fast unkeyed password hash is kept
-	hasher hasher
-	queue  fair.Queue
+	key   [sha256.Size]byte // random key for hashCredentials, so that no fast unkeyed password hash is kept
+	cost  int               // of new hashes
+	queue fair.Queue
 	// checks deduplicates concurrent checks of the same credentials.
 	checks singleflight.Group
 
@@ -60,12 +59,15 @@ type proof struct {
 	client      fair.Client
 }
 
-// NewChecker returns a Checker with an empty cache. hashKiB is the memory cost of a password hash, at least
-// [MinHashKiB]. Zero selects 19 MiB.
-func NewChecker(hashKiB uint32) *Checker {
+// NewChecker returns a Checker with an empty cache. cost is the bcrypt cost of new hashes, and is capped at
+// [MaxBcryptCost]. As in etcd, a cost below [MinBcryptCost] selects the default.
+func NewChecker(cost int) *Checker {
+	if cost < MinBcryptCost {
+		cost = DefaultBcryptCost
+	}
 	running := max(1, min(maxRunning, runtime.GOMAXPROCS(0)/2)) // leaves half of the CPUs to other requests
 	c := &Checker{
-		hasher:   hasher{kiB: cmp.Or(hashKiB, memoryKiB)},
+		cost:     min(cost, MaxBcryptCost),
 		queue:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
 		verified: map[[sha256.Size]byte]Identity{},
 		proven:   map[proof]struct{}{},
@@ -80,13 +82,17 @@ func (c *Checker) Waiting() metric.Gauge {
 	return metric.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Rejected: rejected}
 }
 
-// Hash returns the hash to store for password. client identifies the requester for fair queuing.
+// Hash returns the hash to store for password. client identifies the requester for fair queuing. The error may be
+// ErrPasswordTooLong or ErrBusy.
 func (c *Checker) Hash(password string, client fair.Client) (string, error) {
+	if len(password) > MaxPasswordBytes {
+		return "", ErrPasswordTooLong
+	}
 	if !c.queue.Acquire(client) {
 		return "", ErrBusy
 	}
 	defer c.queue.Release()
-	return c.hasher.hash(password), nil
+	return hashPassword(password, c.cost)
 }
 
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
@@ -179,19 +185,20 @@ func (c *Checker) Verify(a *access.Access, name, password string, client fair.Cl
 func (c *Checker) checkPassword(a *access.Access, name, password string, cacheKey [sha256.Size]byte) (Identity, error) {
 	stored := a.User(name)
 	// Hash the password even for an unknown user, so that the response time does not reveal who exists.
-	unknown := c.hasher.unknownUserHash()
+	unknown := unknownUserHash(c.cost)
 	hash := unknown
-	if stored != nil && stored.Password != "" {
+	if stored != nil && IsSupportedHash(stored.Password) {
 		hash = stored.Password
 	}
-	if !c.hasher.matches(hash, password) || hash == unknown {
+	if !matches(hash, password) || hash == unknown {
 		return Identity{}, ErrWrong
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Keep the cache small by dropping users who were deleted or have changed their password.
-	maps.DeleteFunc(c.verified, func(_ [sha256.Size]byte, old Identity) bool { return !old.hasPassword(a) })
+	// Keep the cache small by dropping users who were deleted or have changed their password. Each user has one entry,
+	// although many passwords match a hash that etcd has created from a truncated password.
+	maps.DeleteFunc(c.verified, func(_ [sha256.Size]byte, old Identity) bool { return old.name == name || !old.hasPassword(a) })
 	user := Identity{name: stored.Name, hash: stored.Password}
 	c.verified[cacheKey] = user
 	return user, nil

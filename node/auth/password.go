@@ -1,94 +1,62 @@
 package auth
 
 import (
-	"crypto/rand"
-	"crypto/subtle"
-	"encoding/base64"
 	"fmt"
 	"strings"
 
-	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/bcrypt"
 )
 
-// MaxBytes is the maximum combined length of a user name and password. Longer credentials could exceed the request
-// header limit, so the user could never log in.
-const MaxBytes = 4096
-
-// Hash parameters: 19 MiB and two passes, as recommended by OWASP.
 const (
-	memoryKiB = 19 << 10
-	passes    = 2
-	threads   = 1
-	saltBytes = 16
-	hashBytes = 32
+	// MaxPasswordBytes is the maximum length of a new password. bcrypt would ignore any further bytes.
+	MaxPasswordBytes = 72
+	// MaxBytes is the maximum combined length of the user name and password of a login.
+	MaxBytes = 4096
 )
 
-// MinHashKiB is the lowest memory cost that argon2id allows. Such hashes are easy to crack, and suit only tests.
-const MinHashKiB = 8
+// ErrPasswordTooLong indicates a new password of more than [MaxPasswordBytes].
+var ErrPasswordTooLong = fmt.Errorf("the password is longer than %d bytes; choose a shorter password", MaxPasswordBytes)
 
-// hasher creates and verifies hashes with one memory cost. It rejects argon2id hashes with other parameters, so that a
-// restored archive cannot make verification more expensive.
-type hasher struct{ kiB uint32 }
+// The costs of a password hash. Each step doubles the time of a login.
+const (
+	// MinBcryptCost yields hashes that are easy to crack, and suits only tests.
+	MinBcryptCost = bcrypt.MinCost
+	// DefaultBcryptCost is also etcd's default.
+	DefaultBcryptCost = bcrypt.DefaultCost
+	// MaxBcryptCost limits a login to about a second. It also applies to the hashes in a restored snapshot.
+	MaxBcryptCost = 14
+)
 
-// prefix returns the start of a hash in PHC string format.
-func (h hasher) prefix() string {
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, h.kiB, passes, threads)
-}
+// hashVersion begins the hashes that Holdfast creates. etcd writes "$2a$", and verifies both versions in the same way.
+const hashVersion = "$2b$"
 
-func (h hasher) format(salt, sum []byte) string {
-	return h.prefix() + base64.RawStdEncoding.EncodeToString(salt) + "$" + base64.RawStdEncoding.EncodeToString(sum)
+// hashPassword returns the hash of a password with a new salt.
+func hashPassword(password string, cost int) (string, error) {
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), cost)
+	if err != nil {
+		return "", fmt.Errorf("hash the password: %w", err)
+	}
+	return hashVersion + string(hash[len(hashVersion):]), nil
 }
 
 // unknownUserHash returns a hash that matches no password. It is checked for nonexistent users, so that response times
 // do not reveal which users exist.
-func (h hasher) unknownUserHash() string {
-	return h.format(make([]byte, saltBytes), make([]byte, hashBytes))
+func unknownUserHash(cost int) string {
+	const saltAndDigestBytes = 53
+	return fmt.Sprintf("%s%02d$%s", hashVersion, cost, strings.Repeat(".", saltAndDigestBytes))
 }
 
-// hash returns the hash of a password with a new salt.
-func (h hasher) hash(password string) string {
-	salt := make([]byte, saltBytes)
-	_, _ = rand.Read(salt) // never fails
-	return h.format(salt, h.deriveKey(password, salt))
-}
-
-func (h hasher) deriveKey(password string, salt []byte) []byte {
-	return argon2.IDKey([]byte(password), salt, passes, h.kiB, threads, hashBytes)
-}
-
-// parse extracts the salt and digest from a hash.
-func (h hasher) parse(hash string) (salt, sum []byte, ok bool) {
-	rest, hasPrefix := strings.CutPrefix(hash, h.prefix())
-	saltText, sumText, _ := strings.Cut(rest, "$")
-	salt, saltErr := base64.RawStdEncoding.DecodeString(saltText)
-	sum, sumErr := base64.RawStdEncoding.DecodeString(sumText)
-	decoded := saltErr == nil && sumErr == nil
-	return salt, sum, hasPrefix && decoded && len(sum) == hashBytes
-}
-
-// MaxBcryptCost limits the cost of the bcrypt hashes that come from etcd, whose default is 10. Each step doubles the time
-// of a login, which is about a second at this limit.
-const MaxBcryptCost = 14
-
-// IsBcrypt reports whether hash is a bcrypt hash, which is the only kind that etcd can verify.
-func IsBcrypt(hash string) bool {
-	_, err := bcrypt.Cost([]byte(hash))
-	return err == nil
-}
-
-// IsSupportedHash reports whether any password can match hash.
+// IsSupportedHash reports whether hash is a bcrypt hash whose cost is at most [MaxBcryptCost].
 func IsSupportedHash(hash string) bool {
-	if cost, err := bcrypt.Cost([]byte(hash)); err == nil {
-		return cost <= MaxBcryptCost
-	}
-	_, _, ok := hasher{kiB: memoryKiB}.parse(hash)
-	return ok
+	cost, err := bcrypt.Cost([]byte(hash))
+	return err == nil && cost <= MaxBcryptCost
 }
 
-func (h hasher) matches(hash, password string) bool {
-	if salt, sum, ok := h.parse(hash); ok {
-		return subtle.ConstantTimeCompare(sum, h.deriveKey(password, salt)) == 1
+// matches reports whether password is correct for a supported hash.
+func matches(hash, password string) bool {
+	if bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) != nil {
+		return false
 	}
-	return IsSupportedHash(hash) && bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
+	// Older versions of etcd truncate a long password when it is set, and its user must still be able to log in.
+	return len(password) <= MaxPasswordBytes || !strings.HasPrefix(hash, hashVersion)
 }

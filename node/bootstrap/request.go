@@ -119,6 +119,8 @@ func (r *Request) Check(action string) *Problem {
 	case action == CreateCluster && !auth.IsName(user.Username):
 		return FieldProblem("credentials.username",
 			"%.80q is not a valid user name; it must not contain a slash or be \".\" or \"..\"", user.Username)
+	case action == CreateCluster && len(user.Password) > auth.MaxPasswordBytes:
+		return FieldProblem("credentials.password", "%v", auth.ErrPasswordTooLong)
 	case len(user.Username) > kernel.MaxNameBytes || len(user.Username)+len(user.Password) > auth.MaxBytes:
 		return FieldProblem("credentials", "the username or password is too long")
 	case id.RackID != "" && !rackID.MatchString(id.RackID):

@@ -22,6 +22,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
@@ -89,6 +90,7 @@ func configure(name, ip string, knobs note.Knobs, network transport.Network) *no
 		Config:       cfg,
 		Backups:      backup.Locations{Dirs: []string{"/"}}, // equivalent to --backup-dirs=/
 		LoginTimeout: knobs.LoginTimeout,
+		BcryptCost:   auth.MinBcryptCost, // with the default, hashing would dominate a run
 		V3Limits:     mvcc.Limits{RequestBytes: knobs.RequestBytes, TxnOps: knobs.TxnOps},
 	}
 }

@@ -11,7 +11,7 @@ const uncompared = "the size of a buffer, of a group, or a time"
 // All returns the limits that runs vary, grouped by package. The caller must not modify the result.
 func All() []Limit { return all }
 
-var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLog, ofTransport)
+var all = slices.Concat(ofServer, ofReplica, ofKernel, ofV3, ofLog, ofTransport)
 
 // second is the unit for limits that are durations.
 const second = int64(time.Second)
@@ -49,11 +49,6 @@ var ofServer = []Limit{
 	// A slow member can need more than a second to send its full state, even to a fast client.
 	{Package: "httpd", Const: "StreamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd/agent", Const: "idleConnTimeout", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
-}
-
-// The password hashing cost affects only CPU time, so runs with users always use the minimum.
-var ofCredentials = []Limit{
-	{Package: "node/auth", Const: "memoryKiB", Type: "uint32", Low: 8, High: 64, Unreached: uncompared},
 }
 
 var ofReplica = []Limit{

@@ -107,11 +107,10 @@ func TestOnlyRepresentativeRunsAreMeasured(t *testing.T) {
 		plan Plan
 		want bool
 	}{
-		"recovery run":    {plan: Draw(Options{Duration: MinDuration, Recovery: true}), want: true},
-		"cheap passwords": {plan: Plan{Limits: []limits.Value{{Limit: PasswordMemory, Value: 8}}}, want: true},
-		"small limit":     {plan: Plan{Limits: []limits.Value{{Limit: chunkBytes, Value: 256}}}},
-		"slow disks":      {plan: Plan{Slowdown: Slowdown{SyncNanos: 1}}},
-		"slow CPUs":       {plan: Plan{WorkTakesTime: true}},
+		"recovery run": {plan: Draw(Options{Duration: MinDuration, Recovery: true}), want: true},
+		"small limit":  {plan: Plan{Limits: []limits.Value{{Limit: chunkBytes, Value: 256}}}},
+		"slow disks":   {plan: Plan{Slowdown: Slowdown{SyncNanos: 1}}},
+		"slow CPUs":    {plan: Plan{WorkTakesTime: true}},
 	} {
 		assert.Equal(t, c.want, c.plan.IsMeasured(), name)
 	}

@@ -25,9 +25,6 @@ func (p *Plan) resolveConflicts() {
 		// All members must agree on some limits, and the earlier version may not have them.
 		p.Limits = nil
 	}
-	if p.HasUsers() || p.Formation.Mode == FormHTTP {
-		p.setLimit(PasswordMemory, MinPasswordMemory)
-	}
 }
 
 // minCostlySnapshotEntries is the minimum number of entries between snapshots that are large or slow.

@@ -10,16 +10,11 @@ import (
 
 // Names of the limits that the checkers depend on.
 const (
-	// PasswordMemory is the memory used to hash a password, in KiB.
-	PasswordMemory = "node/auth.memoryKiB"
 	// MinHistoryBytes is the minimum byte budget of the v2 event history.
 	MinHistoryBytes = "kernel.MinHistoryBytes"
 	// V3BacklogBytes limits the compacted events that running watches can still read.
 	V3BacklogBytes = "node/internal/watch.maxV3BacklogBytes"
 )
-
-// MinPasswordMemory is the lowest value of PasswordMemory. With the default of 19 MiB, hashing would dominate a run.
-const MinPasswordMemory = 8
 
 // Names of other limits that plans refer to.
 const (

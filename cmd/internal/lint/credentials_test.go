@@ -23,7 +23,7 @@ func TestLintDetectsCredentialsInOutput(t *testing.T) {
 	for _, line := range []string{
 		"panic: user ann:passw0rd",
 		`{"user":"ann","password":"x"}`,
-		"hash $argon2id$v=19$m=16384,t=2,p=1$AAAA$BBBB",
+		"hash $2b$10$AAAABBBB",
 		"header Authorization: Basic cm9vdDpyb290",
 		"GET /v1/agent/self?token=abc",
 		"new: enlQVEtCMm06MzlNbVBMdWxKRHA2dEZiVlRVRUw3MFdEa1QweEZkQ0VXa2NS",

@@ -2,15 +2,13 @@ package access
 
 import (
 	"cmp"
-	"encoding/base64"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"holdfast/kernel/access"
 
-	"golang.org/x/crypto/argon2"
+	"golang.org/x/crypto/bcrypt"
 )
 
 // TokenPrefix precedes the token ID in the credentials of a client that uses a token. Other credentials have the form
@@ -26,8 +24,6 @@ func SplitUser(user string) (name, password string) {
 // State is one revision of the users, roles and tokens. It is not safe for concurrent use.
 type State struct {
 	*access.Access
-	// PasswordKiB, if nonzero, overrides the argon2 memory parameter recorded in password hashes.
-	PasswordKiB uint32
 
 	verified map[[2]string]bool // cached results of password verification, keyed by hash and password
 }
@@ -110,21 +106,13 @@ func expired(t *access.Token, now int64) bool {
 	return t.Expires != 0 && int64(t.Expires) <= now/int64(time.Second)
 }
 
-// hashes reports whether password matches hash, an argon2id hash in PHC string format.
+// hashes reports whether password matches a bcrypt hash.
 func (a *State) hashes(hash, password string) bool {
 	matches, cached := a.verified[[2]string{hash, password}]
 	if cached {
 		return matches
 	}
-	var memory, passes uint32
-	var threads uint8
-	if f := strings.Split(hash, "$"); len(f) == 6 {
-		_, err := fmt.Sscanf(f[3], "m=%d,t=%d,p=%d", &memory, &passes, &threads)
-		salt, _ := base64.RawStdEncoding.DecodeString(f[4]) // an invalid salt causes a mismatch
-		matches = err == nil &&
-			f[5] == base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), salt, passes,
-				cmp.Or(a.PasswordKiB, memory), threads, 32))
-	}
+	matches = bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil
 	if a.verified == nil {
 		a.verified = map[[2]string]bool{}
 	}

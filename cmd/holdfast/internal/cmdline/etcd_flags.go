@@ -16,7 +16,7 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-cli
 	auto-compaction-mode auto-compaction-retention force-new-cluster
 	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format logger
 	max-request-bytes max-txn-ops max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
-	watch-progress-notify-interval auth-token auth-token-ttl enable-grpc-gateway enable-v2 max-learners
+	watch-progress-notify-interval auth-token auth-token-ttl bcrypt-cost enable-grpc-gateway enable-v2 max-learners
 	cert-file key-file trusted-ca-file client-cert-auth client-crl-file client-cert-allowed-hostname
 	auto-tls self-signed-cert-validity cipher-suites tls-min-version tls-max-version
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth peer-crl-file peer-auto-tls
@@ -54,7 +54,7 @@ var etcdIgnored = slices.Concat(
 		raft-read-timeout raft-write-timeout initial-election-tick-advance socket-reuse-port socket-reuse-address`),
 	// These enable or weaken safeguards and features that are always on.
 	strings.Fields(
-		`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics bcrypt-cost`),
+		`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics`),
 	// These affect only logs and traces. The daemon translates --debug=true.
 	strings.Fields(`debug log-output log-outputs log-package-levels enable-log-rotation log-rotation-config-json
 		warning-apply-duration warning-unary-request-duration enable-distributed-tracing distributed-tracing-address

@@ -100,9 +100,6 @@ func openSnapshot(ctx context.Context, cmd *cli.Command, name string) (*os.File,
 	if err != nil {
 		return nil, err
 	}
-	if notice := etcdfile.PasswordNotice(contents.State.Access()); notice != "" && cmd.Name == "inspect" {
-		cmdline.Warn(cmd, "%s", notice)
-	}
 	return temporaryArchive(ctx, cmd, contents.State, contents.Term, info.ModTime())
 }
 

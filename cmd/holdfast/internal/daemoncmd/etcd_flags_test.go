@@ -104,6 +104,7 @@ func TestEtcdAPIFlagsSetOptions(t *testing.T) {
 		ProgressInterval: etcdv3.MinProgressInterval,
 	}, o.V3)
 	assert.Equal(t, 30*time.Second, o.LoginTimeout)
+	assert.Equal(t, 12, optionsOf(t, "--bcrypt-cost=12").BcryptCost)
 	assert.Equal(t, []string{"/v3", "/v2/keys"}, o.DisabledPaths)
 	assert.Equal(t, new(2), optionsOf(t, "--experimental-max-learners=2").MaxLearners)
 	assert.Equal(t, time.Hour, optionsOf(t, "--auth-token-ttl=30", "--auth-token=jwt,priv-key=k,ttl=1h").LoginTimeout)

@@ -9,18 +9,13 @@ import (
 	"holdfast/node"
 )
 
-// etcdSnapshotWriter returns the function that serves "etcdctl snapshot save".
-func etcdSnapshotWriter(log *logs.Logger) func(context.Context, io.Writer, *node.Snapshot) error {
-	return func(ctx context.Context, w io.Writer, s *node.Snapshot) error {
-		scratch, grow, err := s.CreateScratch()
-		if err != nil {
-			return err
-		}
-		if notice := etcdfile.PasswordNotice(s.Access()); notice != "" {
-			log.InfoRecurring("etcd snapshot", notice)
-		}
-		return etcdfile.Write(ctx, w, scratch, grow, s.Snapshot, s.Term)
+// writeEtcdSnapshot serves "etcdctl snapshot save".
+func writeEtcdSnapshot(ctx context.Context, w io.Writer, s *node.Snapshot) error {
+	scratch, grow, err := s.CreateScratch()
+	if err != nil {
+		return err
 	}
+	return etcdfile.Write(ctx, w, scratch, grow, s.Snapshot, s.Term)
 }
 
 // etcdRestoreReader returns the function that reads a data directory that etcdutl has restored.

@@ -91,6 +91,7 @@ type Options struct {
 	V3            etcdv3.Config
 	V3Limits      mvcc.Limits   // fields are 0 if not set
 	LoginTimeout  time.Duration // 0 if not set
+	BcryptCost    int           // 0 if not set
 	DisabledPaths []string      // see httpd.Config
 	HTTPOnlyPaths []string      // see httpd.Config
 	MaxLearners   *int          // nil if not set

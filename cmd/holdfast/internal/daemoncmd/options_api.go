@@ -15,6 +15,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/auth"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
@@ -42,6 +43,8 @@ func apiFlags(b flagBuilder) []cli.Flag {
 			"`SECONDS` after its last use at which the token from a v3 login expires"),
 		b.text("auth-token", "simple",
 			"etcd's token `TYPE` with its options; tokens are never JWTs, but the ttl option of jwt replaces --auth-token-ttl"),
+		b.number("bcrypt-cost", uint64(auth.DefaultBcryptCost),
+			fmt.Sprintf("`COST` of new password hashes, from %d to %d; each step doubles the time of a login", auth.MinBcryptCost, auth.MaxBcryptCost)),
 	}
 }
 
@@ -59,6 +62,7 @@ func (p *optionParser) apiOptions(o *Options) {
 		PingTimeout:      p.optionalDuration("grpc-keepalive-timeout", 0),
 	}
 	o.LoginTimeout = p.loginTimeout()
+	o.BcryptCost = int(p.boundedNumber("bcrypt-cost", auth.MaxBcryptCost))
 	if p.cmd.IsSet("max-learners") {
 		o.MaxLearners = new(int(p.boundedNumber("max-learners", maxLearners)))
 	}

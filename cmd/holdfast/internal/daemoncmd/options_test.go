@@ -188,7 +188,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 				"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics",
 				"EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule",
 				"ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir",
-				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners",
+				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "BcryptCost", "MaxLearners",
 				"DisabledPaths", "EtcdWALDir", "settings",
 			}, field.Name) {
 			continue // used directly by run

@@ -160,7 +160,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	})
 	defer unregister()
 
-	o.V3.WriteSnapshot = etcdSnapshotWriter(log)
+	o.V3.WriteSnapshot = writeEtcdSnapshot
 	listeners := &ports{options: &o, plain: network, secured: securedNetwork, log: log}
 	runConfig := daemon.RunConfig{
 		Node:          n,
@@ -220,6 +220,7 @@ func nodeConfig(o *Options, peers transport.Network, log *logs.Logger) node.Conf
 		Schedule:     o.Schedule,
 		Checks:       bootstrapConfig(o),
 		LoginTimeout: o.LoginTimeout,
+		BcryptCost:   o.BcryptCost,
 		MaxLearners:  o.MaxLearners,
 	}
 	cfg.Schedule.Log = log

@@ -14,7 +14,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/auth"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -57,23 +56,6 @@ func Write(
 		_, err = w.Write(hash.Sum(nil))
 	}
 	return err
-}
-
-// PasswordNotice names the users whose passwords etcd cannot verify, because they were set in Holdfast. It returns "" if
-// there are none.
-func PasswordNotice(a *access.Access) string {
-	const maxNames = 10
-	var names []string
-	for _, user := range a.Users {
-		if user.Password != "" && !auth.IsBcrypt(user.Password) {
-			names = append(names, user.Name)
-		}
-	}
-	if names == nil {
-		return ""
-	}
-	return fmt.Sprintf(`the passwords of %d users, including %.200q, work only in Holdfast; before you restore this snapshot into etcd, see "Going back to etcd" in docs/guides/migration.md`,
-		len(names), names[:min(len(names), maxNames)])
 }
 
 // builder fills a database. After the first error, its methods do nothing.
@@ -216,8 +198,7 @@ func (b *builder) putLeases(state *kernel.Snapshot) {
 	}
 }
 
-// putAccess saves the users and roles. It keeps hashes that etcd cannot verify, so that they work again if the data returns
-// to Holdfast. etcd treats them as wrong passwords.
+// putAccess saves the users and roles.
 func (b *builder) putAccess(a *access.Access) {
 	enabled := []byte{0}
 	if a.Enabled {
