@@ -100,7 +100,7 @@ var examples = map[string][]string{
 	"secrets rotate":     {""},
 	"cert init":          {""},
 	"cert issue":         {"n1 10.0.0.1 localhost", "alice"},
-	"cert renew":         {"n1"},
+	"cert renew":         {"n1", "--all"},
 	"cert revoke":        {"alice"},
 	"keygen":             {""},
 	"wal inspect":        {"/var/lib/holdfast"},

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -30,6 +31,9 @@ const (
 	// maxClockSkew is how far certificates are backdated to allow for slow clocks.
 	maxClockSkew = time.Hour
 )
+
+// ErrOtherIssuer indicates a certificate that an [Authority] cannot renew or revoke.
+var ErrOtherIssuer = errors.New("the certificate was not issued by this CA")
 
 // Authority is a certificate authority (CA).
 type Authority struct {
@@ -245,6 +249,9 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	if err != nil {
 		return time.Time{}, err
 	}
+	if err := checkNoKey(certFile); err != nil {
+		return time.Time{}, err
+	}
 	old := chain[0]
 
 	// Copy the old certificate, and take only the serial number and the validity period from a new template.
@@ -262,7 +269,7 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 		if err != nil {
 			return time.Time{}, err
 		}
-		if err := keepReplaced(listFile, certFile, old); err != nil {
+		if err := keepReplaced(listFile, certFile); err != nil {
 			return time.Time{}, err
 		}
 	}
@@ -275,17 +282,43 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	return renewed.NotAfter, replaceFile(certFile, encodeCertificates(chain))
 }
 
-// keepReplaced saves old, which is about to be renewed, in the replacedSuffix file. It fails if old is revoked in
-// listFile.
-func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
+// ReadUnrevoked returns the first certificate in certFile. The error wraps [ErrRevoked] if the certificate is revoked in
+// listFile, which need not exist.
+func ReadUnrevoked(listFile, certFile string) (*x509.Certificate, error) {
+	chain, err := readAuthorities(certFile)
+	if err != nil {
+		return nil, err
+	}
 	lists, err := parseRevocations(listFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	// Apply the revocation check of a handshake, as if a peer had presented the certificate.
+	state := tls.ConnectionState{PeerCertificates: chain[:1]}
+	if err := revokedIn(lists).check(state); err != nil {
+		return nil, fmt.Errorf("%s: %w; remove the certificate and key files, and issue a new certificate", certFile, err)
+	}
+	return chain[0], nil
+}
+
+// checkNoKey returns an error if certFile also contains a private key, which rewriting the file would lose.
+func checkNoKey(certFile string) error {
+	content, err := readFile(certFile)
+	if err != nil {
 		return err
 	}
-	// Apply the revocation check of a handshake, as if a peer had presented old.
-	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}
-	if err := revokedIn(lists).check(state); err != nil {
-		return fmt.Errorf("%s: %w; remove the certificate and key files, and issue a new certificate", certFile, err)
+	if bytes.Contains(content, []byte("PRIVATE KEY-----")) {
+		return fmt.Errorf("%s: the file also contains a private key; move the key to its own file", certFile)
+	}
+	return nil
+}
+
+// keepReplaced saves the certificate in certFile, which is about to be renewed, in the replacedSuffix file. It fails if
+// the certificate is revoked in listFile.
+func keepReplaced(listFile, certFile string) error {
+	old, err := ReadUnrevoked(listFile, certFile)
+	if err != nil {
+		return err
 	}
 	replaced, err := readReplaced(certFile, old)
 	if err != nil {
@@ -316,8 +349,7 @@ func (a *Authority) readIssued(certFile string) ([]*x509.Certificate, error) {
 		return nil, err
 	}
 	if err := chain[0].CheckSignatureFrom(a.certificate); err != nil {
-		return nil, fmt.Errorf("%s: the certificate was not issued by this CA: %w; use the CA that issued it",
-			certFile, err)
+		return nil, fmt.Errorf("%s: %w: %w; use the CA that issued it", certFile, ErrOtherIssuer, err)
 	}
 	return chain, nil
 }

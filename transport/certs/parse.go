@@ -88,7 +88,8 @@ type revocationList map[certificateID]bool
 
 type certificateID struct{ issuer, serial string }
 
-var errRevoked = errors.New("the certificate is revoked")
+// ErrRevoked indicates a certificate that is on a revocation list.
+var ErrRevoked = errors.New("the certificate is revoked")
 
 // readRevocations reads all CRLs in a file. Each must be signed by one of the given CAs.
 func readRevocations(name string, authorities []*x509.Certificate) (revocationList, error) {
@@ -171,7 +172,7 @@ func (l revocationList) check(state tls.ConnectionState) error {
 	verified := slices.Concat(state.VerifiedChains...)
 	for _, c := range slices.Concat(state.PeerCertificates, verified) {
 		if l[certificateID{issuer: string(c.RawIssuer), serial: c.SerialNumber.String()}] {
-			return fmt.Errorf("%w: %q, serial number %x", errRevoked, c.Subject.CommonName, c.SerialNumber)
+			return fmt.Errorf("%w: %q, serial number %x", ErrRevoked, c.Subject.CommonName, c.SerialNumber)
 		}
 	}
 	return nil

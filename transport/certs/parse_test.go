@@ -48,7 +48,7 @@ func TestEveryPEMBlockTakesEffect(t *testing.T) {
 			client.CAFile = port.CAFile
 			atServer, _ := handshake(open(t, port).Server(), open(t, client).Client())
 			if slices.Contains(names, name) {
-				assert.ErrorIs(t, atServer, errRevoked, name)
+				assert.ErrorIs(t, atServer, ErrRevoked, name)
 			} else {
 				assert.NoError(t, atServer, name)
 			}

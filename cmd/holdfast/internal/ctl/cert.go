@@ -55,15 +55,24 @@ func certCommand() *cli.Command {
 				Action: issueAction,
 			},
 			{
-				Name: "renew", Usage: "extend the validity of NAME.crt", ArgsUsage: "NAME",
-				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
+				Name: "renew", Usage: "extend the validity of NAME.crt, or of all certificates", ArgsUsage: "[NAME]",
+				Flags: []cli.Flag{
+					dir,
+					daysFlag("365, or 3650 for ca"),
+					&cli.BoolFlag{
+						Name:  "all",
+						Usage: "renew every certificate in the directory, unless it is revoked or already valid for longer",
+						Local: true,
+					},
+				},
 				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
-					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
-				Action: withCA(renewCertificate),
+					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.\n" +
+					"The command also lists the other certificates in the directory that expire soon.",
+				Action: renewAction,
 			},
 			{
 				Name: "revoke", Usage: "add NAME.crt to the revocation list ca.crl",
-				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: withCA(revokeCertificate),
+				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: revokeAction,
 			},
 		},
 	}
@@ -94,21 +103,6 @@ func certificateLifetime(cmd *cli.Command, name string) time.Duration {
 		return certs.AuthorityLife
 	}
 	return certs.CertificateLife
-}
-
-// renewCertificate extends the validity of the named certificate in place. If its file is a symbolic link, the target
-// is updated.
-func renewCertificate(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error {
-	certPath, keyPath := certificateFiles(cmd, name)
-	var until time.Time
-	target, err := durable.ResolveLinks(certPath)
-	if err == nil {
-		until, err = authority.Renew(crlPath, target, certificateLifetime(cmd, name))
-	}
-	if err != nil {
-		return fmt.Errorf("cert renew: %w", err)
-	}
-	return printCertificate(cmd, name, certPath, keyPath, until)
 }
 
 // issueAction implements "cert issue". It issues a user certificate if no hosts are given, and otherwise a certificate
@@ -169,9 +163,18 @@ func parseHosts(cmd *cli.Command, args []string) ([]string, error) {
 
 func isInvalidHost(host string) bool { return strings.ContainsAny(host, "/ ") }
 
-// revokeCertificate adds the named certificate to the revocation list at crlPath.
-func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error {
-	certPath, _ := certificateFiles(cmd, name)
+// revokeAction implements "cert revoke".
+func revokeAction(_ context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "NAME")
+	if err != nil {
+		return err
+	}
+	authority, err := openCA(cmd)
+	if err != nil {
+		return err
+	}
+	crlPath := revocationFile(cmd)
+	certPath, _ := certificateFiles(cmd, args[0])
 	crlTarget, err := durable.ResolveLinks(crlPath) // update the link's target, which members may read directly
 	if err == nil {
 		certPath, err = durable.ResolveLinks(certPath) // resolve links as renewCertificate does
@@ -201,6 +204,8 @@ func certificateFiles(cmd *cli.Command, name string) (cert, key string) {
 	return path + ".crt", path + ".key"
 }
 
+func revocationFile(cmd *cli.Command) string { return filepath.Join(cmd.String("dir"), caName+".crl") }
+
 // saveCertificate writes a certificate and its key, and prints their paths. If err is not nil, it only reports err.
 func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err error) error {
 	cert, key := certificateFiles(cmd, name)
@@ -224,19 +229,4 @@ func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time)
 	}
 	return printTextOrJSON(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
 		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
-}
-
-// withCA returns an action that calls do with the CA, the NAME argument and the path of the revocation list.
-func withCA(do func(cmd *cli.Command, authority *certs.Authority, name, crlPath string) error) cli.ActionFunc {
-	return func(_ context.Context, cmd *cli.Command) error {
-		args, err := program.Arguments(cmd, 1, 1, "NAME")
-		if err != nil {
-			return err
-		}
-		authority, err := openCA(cmd)
-		if err != nil {
-			return err
-		}
-		return do(cmd, authority, args[0], filepath.Join(cmd.String("dir"), caName+".crl"))
-	}
 }

@@ -10,8 +10,8 @@ import (
 	"holdfast/transport/certs"
 )
 
-// defaultExpiryWarning is slightly below 30 days, which is when ACME clients and cert-manager renew certificates.
-const defaultExpiryWarning = 28 * 24 * time.Hour
+// DefaultExpiryWarning is slightly below 30 days, which is when ACME clients and cert-manager renew certificates.
+const DefaultExpiryWarning = 28 * 24 * time.Hour
 
 // certificates holds the TLS files of a node.
 type certificates struct {
@@ -97,7 +97,7 @@ func (c *certificates) warnings() (list []string) {
 // ExpiryWarnings returns a message for each certificate in the files that expires soon. It ignores files that cannot be
 // read.
 func ExpiryWarnings(o certs.Options) []string {
-	files := certificates{warning: defaultExpiryWarning}
+	files := certificates{warning: DefaultExpiryWarning}
 	_, _ = files.open(o, "", nil) // an unreadable file yields no warning
 	return files.warnings()
 }

@@ -40,7 +40,7 @@ func tlsFlags(b flagBuilder) []cli.Flag {
 		b.boolean("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
 		b.number("self-signed-cert-validity", 1, "lifetime in `YEARS` of the certificate that --auto-tls generates"),
 		b.text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
-		b.text("cert-expiry-warning", defaultExpiryWarning.String(),
+		b.text("cert-expiry-warning", DefaultExpiryWarning.String(),
 			"log a warning and report degraded health this `DURATION` before a certificate expires"),
 		b.text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
 		b.text("tls-max-version", "", "maximum TLS `VERSION`: TLS1.2 or TLS1.3 (default: TLS1.3)"),
