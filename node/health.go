@@ -34,6 +34,11 @@ func (n *Node) Health() health.Report {
 	return n.manager.Health()
 }
 
+// Certificates queries the reachable members for the certificate of each that expires first. The result is keyed by member ID.
+func (m *Member) Certificates() map[uint64]health.Certificate {
+	return m.replica.Health().Certificates()
+}
+
 // Warnings returns the problems of this node that make the cluster degraded. It may be called in any state.
 func (n *Node) Warnings() (list []string) {
 	if warnings := n.cfg.Replica.Warnings; warnings != nil {

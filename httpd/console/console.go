@@ -10,15 +10,12 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/transport/certs"
 
 	"github.com/valyala/fasthttp"
 )
 
 // Config supplies data that is not available from the node.
 type Config struct {
-	// Certificates returns the expiry of each TLS file in use. It may be nil.
-	Certificates func() []certs.Expiry
 	// Activity supplies the charts; see [Activity.Record]. If it is nil, they are empty.
 	Activity *Activity
 }

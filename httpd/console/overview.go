@@ -17,14 +17,13 @@ import (
 
 // overview is the response of /v1/overview. The OpenAPI document describes the fields.
 type overview struct {
-	Time          time.Time     `json:"time"`
-	Name          string        `json:"name"`
-	Health        health.State  `json:"health"`
-	Causes        []string      `json:"causes"`
-	Caller        caller        `json:"caller"`
-	Certificates  []certificate `json:"certificates"`
-	Members       []member      `json:"members"`
-	RecentOutages []string      `json:"recent_outages,omitempty"`
+	Time          time.Time    `json:"time"`
+	Name          string       `json:"name"`
+	Health        health.State `json:"health"`
+	Causes        []string     `json:"causes"`
+	Caller        caller       `json:"caller"`
+	Members       []member     `json:"members"`
+	RecentOutages []string     `json:"recent_outages,omitempty"`
 	// Started and Store are absent if the node has not joined a cluster.
 	Started time.Time `json:"started,omitzero"`
 	Store   *store    `json:"store,omitempty"`
@@ -47,11 +46,6 @@ type permission struct {
 	End   []byte `json:"range_end,omitempty"`
 	Read  bool   `json:"read"`
 	Write bool   `json:"write"`
-}
-
-type certificate struct {
-	Name    string    `json:"name"`
-	Expires time.Time `json:"expires"`
 }
 
 type member struct {
@@ -94,14 +88,8 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		Causes:        report.Causes,
 		RecentOutages: report.RecentOutages,
 		Caller:        h.describeCaller(r),
-		// Empty lists must be encoded as [], not as null.
-		Certificates: []certificate{},
-		Members:      []member{},
-	}
-	if h.cfg.Certificates != nil {
-		for _, e := range h.cfg.Certificates() {
-			response.Certificates = append(response.Certificates, certificate{Name: e.Name, Expires: e.NotAfter})
-		}
+		// An empty list must be encoded as [], not as null.
+		Members: []member{},
 	}
 	if self := r.Member; self != nil {
 		table, _ := self.Members()
@@ -207,11 +195,12 @@ type nodeList struct {
 }
 
 type knownNode struct {
-	ID      string `json:"id"`
-	Name    string `json:"name"`
-	Role    string `json:"role"`
-	Status  string `json:"status"`
-	Version string `json:"version"`
+	ID          string             `json:"id"`
+	Name        string             `json:"name"`
+	Role        string             `json:"role"`
+	Status      string             `json:"status"`
+	Version     string             `json:"version"`
+	Certificate health.Certificate `json:"certificate,omitzero"`
 }
 
 // serveNodes serves /v1/overview/nodes from a cache, which it refreshes after nodeListTTL.
@@ -221,14 +210,19 @@ func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if time.Since(cache.updated) >= nodeListTTL {
+		var certificates map[uint64]health.Certificate
+		if r.Member != nil {
+			certificates = r.Member.Certificates()
+		}
 		cache.nodes = nil
 		for _, n := range h.node.Nodes() {
 			cache.nodes = append(cache.nodes, knownNode{
-				ID:      formatID(n.Member),
-				Name:    n.Name,
-				Role:    string(n.Role),
-				Status:  n.Status.String(),
-				Version: n.Build,
+				ID:          formatID(n.Member),
+				Name:        n.Name,
+				Role:        string(n.Role),
+				Status:      n.Status.String(),
+				Version:     n.Build,
+				Certificate: certificates[n.Member],
 			})
 		}
 		cache.updated = time.Now()

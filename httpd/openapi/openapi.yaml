@@ -264,6 +264,10 @@ paths:
                         role: {type: string, example: server}
                         status: {type: string, example: alive}
                         version: {type: string, description: Empty if the node is unreachable.}
+                        certificate:
+                          type: object
+                          description: The certificate or CA that expires first. Present only for reachable members that use TLS.
+                          properties: {name: {type: string}, expires: {type: string, format: date-time}}
         default: {$ref: "#/components/responses/V2Error"}
   /v1/history:
     get:
@@ -2228,7 +2232,7 @@ components:
         partial: {type: boolean, description: "There were too many keys to count, so the numbers are lower bounds."}
     Overview:
       type: object
-      required: [time, name, health, causes, caller, certificates, members]
+      required: [time, name, health, causes, caller, members]
       properties:
         time: {type: string, format: date-time, description: The node's clock.}
         name: {type: string, description: The node that handled the request.}
@@ -2243,9 +2247,6 @@ components:
             root: {type: boolean, description: Whether the caller may do everything.}
             v2: {$ref: "#/components/schemas/CallerPermissions"}
             v3: {$ref: "#/components/schemas/CallerPermissions"}
-        certificates:
-          type: array
-          items: {type: object, properties: {name: {type: string}, expires: {type: string, format: date-time}}}
         members:
           type: array
           items:

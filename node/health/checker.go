@@ -33,6 +33,8 @@ type LocalMember interface {
 	LeaderChanged() time.Time
 	// Warnings returns the problems of this node that need an operator's attention.
 	Warnings() []string
+	// Certificate returns the certificate of this node that expires first.
+	Certificate() Certificate
 }
 
 // Config configures a [Checker]. All fields are required.
@@ -90,6 +92,9 @@ func (c *Checker) Register(s *peer.Server) {
 			return Report{}, members.ErrNotLeader
 		}
 		return c.reportAsLeader(q.Fresh), nil
+	})
+	certificateMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (Certificate, error) {
+		return c.local.Certificate(), nil
 	})
 }
 

@@ -68,6 +68,14 @@ func (s healthSource) Warnings() []string {
 	return list
 }
 
+// Certificate implements health.LocalMember.
+func (s healthSource) Certificate() health.Certificate {
+	if s.r.cfg.Certificate == nil {
+		return health.Certificate{}
+	}
+	return s.r.cfg.Certificate()
+}
+
 // forwardFollower implements [forward.Follower].
 type forwardFollower struct{ r *Replica }
 

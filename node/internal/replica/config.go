@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/logs"
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/watch"
@@ -100,6 +101,8 @@ type Config struct {
 	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
 	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
 	Warnings func() []string
+	// Certificate returns the certificate of this node that expires first. It is called from many goroutines. Default: none.
+	Certificate func() health.Certificate
 	// Meter holds the load that this member reports to the others. Default: an empty meter.
 	Meter *load.Meter
 	// Observer is notified of this member's activity. Default: none.

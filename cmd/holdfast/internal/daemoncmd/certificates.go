@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/logs"
+	"holdfast/node/health"
 	"holdfast/transport/certs"
 )
 
@@ -70,6 +71,16 @@ func (c *certificates) expiries() (list []certs.Expiry) {
 		}
 	}
 	return list
+}
+
+// firstToExpire returns the certificate that expires first, or the zero value if there is none.
+func (c *certificates) firstToExpire() (first health.Certificate) {
+	for i, e := range c.expiries() {
+		if i == 0 || e.NotAfter.Before(first.Expires) {
+			first = health.Certificate{Name: e.Name, Expires: e.NotAfter}
+		}
+	}
+	return first
 }
 
 // warnings describes the certificates that have expired or will expire soon.

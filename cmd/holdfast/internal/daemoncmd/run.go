@@ -85,6 +85,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	// Create the node and its client APIs. They are started by daemon.Run.
 	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
 	cfg.V3Limits = v3Limits
+	cfg.Replica.Certificate = files.firstToExpire
 	guard := &memory.Guard{Critical: limit.Critical}
 	var warningServer atomic.Pointer[httpd.Server] // it is created after the node
 	cfg.Replica.Warnings = func() []string {
@@ -137,7 +138,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	var ui *httpd.API
 	var activity console.Activity
 	if o.UI {
-		ui = console.API(n, console.Config{Certificates: files.expiries, Activity: &activity})
+		ui = console.API(n, console.Config{Activity: &activity})
 	}
 
 	started := func(m *node.Member) {

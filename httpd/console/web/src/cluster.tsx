@@ -117,10 +117,20 @@ const Figure = ({ label, value, children }: { label: string; value: ComponentChi
   </div>
 );
 
-function Figures() {
-  const { certificates, caller, ...overview } = useOverview();
+/** Shows the certificate that expires first on any reachable member. */
+function CertificateExpiry({ nodes }: { nodes?: Node[] }) {
+  const certificates = nodes?.flatMap(({ name, certificate }) => (certificate ? [{ ...certificate, member: name }] : []));
+  const first = certificates?.toSorted((a, b) => Date.parse(a.expires) - Date.parse(b.expires))[0];
+  return (
+    <Figure label="Certificate expiry" value={first ? <Time at={first.expires} /> : nodes ? "No TLS" : "–"}>
+      {first ? `Certificate “${first.name}” on ${first.member}` : nodes && "Connections are not encrypted"}
+    </Figure>
+  );
+}
+
+function Figures({ nodes }: { nodes?: Node[] }) {
+  const { caller, ...overview } = useOverview();
   const store = overview.store!;
-  const certificate = certificates.toSorted((a, b) => Date.parse(a.expires) - Date.parse(b.expires))[0];
   const backups = [
     ["Scheduled snapshot", store.last_snapshot],
     ["Table backup", store.last_backup],
@@ -140,9 +150,7 @@ function Figures() {
       <Figure label="Last backup" value={lastBackup ? <Time at={lastBackup} /> : "None"}>
         {kind ?? (caller.root ? <a href="#/operations/backups">Create a backup</a> : "No backup has been recorded")}
       </Figure>
-      <Figure label="Certificate expiry" value={certificate ? <Time at={certificate.expires} /> : "No TLS"}>
-        {certificate ? `Certificate “${certificate.name}” on ${overview.name}` : "Connections are not encrypted"}
-      </Figure>
+      <CertificateExpiry nodes={nodes} />
     </div>
   );
 }
@@ -170,12 +178,12 @@ interface Node {
   address: string;
   status: string;
   version: string;
+  certificate?: { name: string; expires: string };
 }
 
-function Members() {
+function Members({ nodes }: { nodes?: Node[] }) {
   const { members, health } = useOverview();
-  const { data } = useLoad((signal) => request<{ nodes: Node[] }>("GET", "/v1/overview/nodes", { signal }), [], 10_000);
-  const agents = data?.nodes.filter((node) => node.role !== "server") ?? [];
+  const agents = nodes?.filter((node) => node.role !== "server") ?? [];
   const contact = (ms: number) => (ms < 1000 ? `${ms} ms ago` : `${formatDuration(ms)} ago`);
   const rows = members.map((member) => {
     const { id, leader, replication } = member;
@@ -186,7 +194,7 @@ function Members() {
       replication?.term ?? "–",
       replication && !leader ? `${formatCount(replication.lag)} ${replication.lag === 1 ? "entry" : "entries"}` : "–",
       replication && !leader ? contact(replication.last_contact_ms) : "–",
-      data?.nodes.find((node) => node.id === id)?.version || "–",
+      nodes?.find((node) => node.id === id)?.version || "–",
     ];
     return { key: id, cells };
   });
@@ -200,12 +208,13 @@ function Members() {
 
 export function ClusterPage() {
   const events = useClusterEvents();
+  const { data } = useLoad((signal) => request<{ nodes: Node[] }>("GET", "/v1/overview/nodes", { signal }), [], 10_000);
   return (
     <>
       <Health />
-      <Figures />
+      <Figures nodes={data?.nodes} />
       <div class="columns">
-        <Members />
+        <Members nodes={data?.nodes} />
         <Timeline events={events} />
       </div>
       <Charts outages={events.filter(isOutage)} />

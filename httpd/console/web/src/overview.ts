@@ -8,7 +8,6 @@ export interface Overview {
   health: "healthy" | "degraded" | "unhealthy" | "error" | "unknown";
   causes: string[];
   caller: Caller;
-  certificates: { name: string; expires: string }[];
   members: Member[];
   recent_outages?: string[];
   store?: Store;
