@@ -32,10 +32,11 @@ func renewAction(_ context.Context, cmd *cli.Command) error {
 		return err
 	}
 	name := args[0]
+	horizon := expiryHorizon(cmd, name)
 	if err := renewCertificate(cmd, name, certificateLifetime(cmd, name)); err != nil {
 		return err
 	}
-	warnOfOtherExpiries(cmd, name)
+	warnOfOtherExpiries(cmd, name, horizon)
 	return nil
 }
 
@@ -88,10 +89,21 @@ func renewAll(cmd *cli.Command) error {
 	return errors.Join(failures...)
 }
 
-// warnOfOtherExpiries lists the certificates that expire soon, other than the one that was just renewed. It looks further
-// ahead than a node's warning, because the applications' certificates are often issued a little later than the nodes'.
-func warnOfOtherExpiries(cmd *cli.Command, renewed string) {
-	expiring, unreadable := expiringCertificates(cmd, 2*daemoncmd.DefaultExpiryWarning)
+// expiryHorizon returns how far to look ahead for other certificates when the named one is renewed. The renewal silences
+// a node's warning, so it covers those that expire at about the same time: applications' certificates are often issued a
+// little later than the nodes'.
+func expiryHorizon(cmd *cli.Command, name string) time.Duration {
+	remaining := daemoncmd.DefaultExpiryWarning
+	path, _ := certificateFiles(cmd, name)
+	if c, err := certs.ReadUnrevoked(revocationFile(cmd), path); err == nil && !c.IsCA { // the renewal reports any error
+		remaining = max(remaining, min(time.Until(c.NotAfter), certs.CertificateLife/2))
+	}
+	return remaining + daemoncmd.DefaultExpiryWarning
+}
+
+// warnOfOtherExpiries lists the certificates that expire within the given time, other than the one that was just renewed.
+func warnOfOtherExpiries(cmd *cli.Command, renewed string, within time.Duration) {
+	expiring, unreadable := expiringCertificates(cmd, within)
 	for _, err := range unreadable {
 		cmdline.Warn(cmd, "warning: cannot check for expiry: %v", err)
 	}
