@@ -48,7 +48,8 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 				"%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b), b.Error)
 		case o.Op == jepsen.RestoreTable && rejected && b.Outcome == jepsen.OK && !strings.Contains(o.Error, overQuota) &&
-			!strings.Contains(o.Error, allSkipped) && !(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
+			!(o.Mode != overwrite && strings.Contains(o.Error, allSkipped)) &&
+			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
 			c.Add(anomaly.LostBackup, o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b))
 		case o.Op == jepsen.RestoreTable && o.Outcome == jepsen.OK && b.Outcome == jepsen.Fail:

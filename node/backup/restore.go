@@ -122,7 +122,7 @@ func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (
 	if req.DryRun {
 		return result, nil
 	}
-	if err := preview.SkipError("set restore_mode to " + Overwrite); err != nil {
+	if err := preview.SkipError("restore only their tables with restore_mode " + Overwrite + ", which replaces each selected table"); err != nil {
 		return nil, request.Reject(reject("%v", err))
 	}
 	progress.Warnings = slices.Concat(progress.Warnings, preview.Warnings)

@@ -64,7 +64,7 @@ func showPreview(cmd *cli.Command, heading string, preview *changes.Preview, doc
 	}
 	insist := "add --include-leased"
 	if cmd.Name == "restore" {
-		insist = "use --mode overwrite"
+		insist = "select only their tables with --tables and --mode overwrite, which replaces each selected table"
 	}
 	if err := preview.SkipError(insist); err != nil {
 		return codedError{error: fmt.Errorf("%s: %w", program.CommandName(cmd), err), code: exitCondition}

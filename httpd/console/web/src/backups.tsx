@@ -467,7 +467,10 @@ function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps
           <Warnings
             warnings={[...dryRun.warnings, ...dryRun.tables.filter((t) => t.status === "skipped").map((t) => `table ${t.name} exists, and is skipped`)]}
           />
-          <Plan preview={dryRun.preview} insist={skipsProgramKeys ? 'To write them anyway, choose "Replace all of its keys".' : undefined} />
+          <Plan
+            preview={dryRun.preview}
+            insist={skipsProgramKeys ? 'To write them anyway, select only their tables, and choose "Replace all of its keys".' : undefined}
+          />
         </>
       )}
     </Dialog>
