@@ -128,7 +128,7 @@ func restoreStatus(member *node.Member, err error) (status int, text string) {
 	case errors.Is(err, node.ErrNoSpace):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
-		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; %s",
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; holdfast snapshot inspect shows its size; %s",
 			rejected.Cause, unchanged, health.QuotaAdvice(member.Applied()))
 	case isRejected && rejected.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)

@@ -98,6 +98,8 @@ func (s Shortage) describe(view *kernel.View) string {
 	switch {
 	case !isVoter(view, s.ID):
 		alternative = "remove it"
+	case view.Usage.Quota <= s.safeQuota:
+		alternative = "delete keys"
 	case NearlyFull(view.Usage.Size, s.safeQuota):
 		alternative = "delete keys and then " + alternative
 	}

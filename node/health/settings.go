@@ -25,7 +25,7 @@ var sharedFlags = []struct {
 }{
 	{name: kernel.SettingQuota, outcome: "the largest among the voters limits the default quota", format: func(m *kernel.MemberSettings) string {
 		if m.QuotaBytes == kernel.MaxQuotaBytes {
-			return "the default"
+			return "no limit"
 		}
 		return strconv.FormatInt(m.QuotaBytes, 10)
 	}},
