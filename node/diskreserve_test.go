@@ -16,6 +16,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/schedule"
 
+	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -37,8 +38,12 @@ func fileNames(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// hugeBytes is the size of a sparse file that exceeds the free disk space.
-const hugeBytes = 15 << 40
+// hugeBytes returns a size for a sparse file that exceeds the free disk space.
+func hugeBytes(t *testing.T) int64 {
+	usage, err := disk.Usage(t.TempDir())
+	require.NoError(t, err)
+	return int64(usage.Total)
+}
 
 func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -56,7 +61,7 @@ func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 
 		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "a", Location: "file://" + backups})
 		require.NoError(t, err)
-		require.NoError(t, os.Truncate(filepath.Join(backups, "shard-1-t-a.tar.zst"), hugeBytes))
+		require.NoError(t, os.Truncate(filepath.Join(backups, "shard-1-t-a.tar.zst"), hugeBytes(t)))
 		next := filepath.Join(backups, "next")
 		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "b", Location: "file://" + next})
 		assert.ErrorIs(t, err, node.ErrNoSpace, "the backups have used their share")
@@ -70,7 +75,7 @@ func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 		require.NoError(t, err)
 		defer scratch.Close()
 		assert.NoError(t, grow(1<<20))
-		assert.ErrorIs(t, grow(hugeBytes), node.ErrNoSpace)
+		assert.ErrorIs(t, grow(hugeBytes(t)), node.ErrNoSpace)
 
 		var archive bytes.Buffer
 		require.NoError(t, snapshot.WriteArchive(&archive))
@@ -110,7 +115,7 @@ func TestScheduledSnapshotsOnNearlyFullDisk(t *testing.T) {
 		require.NoError(t, os.Rename(filepath.Join(dir, saved[0]), oldest))
 		foreign := filepath.Join(dir, "holdfast-19990101T000000.000Z-r1-i1-00000000.snap")
 		require.NoError(t, os.WriteFile(foreign, nil, 0o600))
-		require.NoError(t, os.Truncate(foreign, hugeBytes))
+		require.NoError(t, os.Truncate(foreign, hugeBytes(t)))
 
 		restartWithoutDiskSpace(n)
 		time.Sleep(time.Minute)
@@ -119,7 +124,7 @@ func TestScheduledSnapshotsOnNearlyFullDisk(t *testing.T) {
 		kept := fileNames(t, dir)
 		require.Len(t, kept, 6, "small snapshots are still saved, and deleting them would not help the log")
 
-		require.NoError(t, os.Truncate(oldest, hugeBytes))
+		require.NoError(t, os.Truncate(oldest, hugeBytes(t)))
 		n.Config.Schedule.Retain = 0
 		restartWithoutDiskSpace(n)
 		time.Sleep(3 * time.Minute)
@@ -136,9 +141,12 @@ func TestScheduledSnapshotsOnNearlyFullDisk(t *testing.T) {
 		assert.Equal(t, kept, fileNames(t, dir), "only the oldest is replaced")
 		assert.Contains(t, strings.Join(n.Warnings(), "\n"), "were deleted early")
 
-		require.NoError(t, os.Truncate(newest.File, hugeBytes))
+		require.NoError(t, os.Truncate(newest.File, hugeBytes(t)))
+		require.NoError(t, os.Truncate(filepath.Join(dir, saved[1]), 1<<20))
+		time.Sleep(time.Second)
 		_, err = n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
-		assert.ErrorIs(t, err, node.ErrNoSpace)
-		assert.Equal(t, kept, fileNames(t, dir), "only deleting the newest would help")
+		require.NoError(t, err, "the snapshots exceed their share, but a new one may replace a larger one")
+		assert.NotContains(t, fileNames(t, dir), saved[1])
+		assert.Len(t, fileNames(t, dir), len(kept))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"sort"
 	"time"
 
 	"holdfast/node/health"
@@ -86,6 +87,9 @@ func (s *Schedule) evictFor(ctx context.Context, write func(io.Writer) error) bo
 	}
 	return s.evict(ctx, "a newer snapshot", func(freed, existing int64) bool {
 		growth := int64(size) - freed
+		if growth <= 0 {
+			existing = freed // replacing snapshots cannot fill the disk, however many others there are
+		}
 		return replica.HasFreeSpace(s.cfg.Dir, growth) &&
 			s.replica.Disk().FitsBackup(s.cfg.Dir, growth, func() int64 { return existing }) == nil
 	})
@@ -124,15 +128,18 @@ func (s *Schedule) evict(ctx context.Context, purpose string, enough goal) (dele
 // snapshot, because the next one may fail. It modifies found, which must be sorted.
 func deleteOldest(found []replica.SavedSnapshot, enough goal, remove func(file string) error) (lastErr error) {
 	existing := totalBytes(found)
-	for rest := expendable(found, 1); len(rest) > 0; rest = rest[1:] {
-		if enough(0, existing) || !enough(totalBytes(rest), existing) {
-			break
-		}
+	rest := expendable(found, 1)
+	if !enough(totalBytes(rest), existing) {
+		return nil
+	}
+	// Decide before deleting, because some file systems report the freed space only later.
+	count := sort.Search(len(rest), func(n int) bool { return enough(totalBytes(rest[:n]), existing) })
+	for missing := totalBytes(rest[:count]); 0 < missing && missing <= totalBytes(rest); rest = rest[1:] {
 		if err := remove(rest[0].File); err != nil {
 			lastErr = err // continue, so that one undeletable file does not block the others
 			continue
 		}
-		existing -= rest[0].Bytes
+		missing -= rest[0].Bytes
 	}
 	return lastErr
 }

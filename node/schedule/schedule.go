@@ -352,7 +352,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
 	err = s.create(ctx, storage, name, write)
 	if errors.Is(err, replica.ErrNoSpace) && !beforeRestore && s.evictFor(ctx, write) {
-		err = s.create(ctx, storage, name, write)
+		err = s.createInDir(ctx, storage, name, write, 0 /* evictFor has accounted for the earlier snapshots */)
 	}
 	if err != nil {
 		return saved, err
@@ -368,7 +368,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestor
 	return s.describe(backup.File{Name: name, Size: size})
 }
 
-// create writes a file. The error wraps replica.ErrNoSpace if a directory lacks the disk space.
+// create writes a file. The error wraps replica.ErrNoSpace if a directory has too little disk space.
 func (s *Schedule) create(ctx context.Context, storage backup.Storage, name string, write func(io.Writer) error) error {
 	if s.cfg.Dir == "" {
 		return storage.Create(ctx, name, write)
@@ -383,11 +383,17 @@ func (s *Schedule) create(ctx context.Context, storage backup.Storage, name stri
 			return err
 		}
 	}
-	space := s.replica.Disk().BeginBackup(s.cfg.Dir, func() int64 { return totalBytes(earlier) })
+	return s.createInDir(ctx, storage, name, write, totalBytes(earlier))
+}
+
+// createInDir writes a file within the disk space that a backup may use, given the size of the earlier ones.
+func (s *Schedule) createInDir(ctx context.Context, storage backup.Storage, name string, write func(io.Writer) error, earlierBytes int64) error {
+	space := s.replica.Disk().BeginBackup(s.cfg.Dir, func() int64 { return earlierBytes })
 	defer space.Release()
-	err = storage.Create(ctx, name, func(w io.Writer) error { return write(space.Writer(w)) })
+	err := storage.Create(ctx, name, func(w io.Writer) error { return write(space.Writer(w)) })
 	if errors.Is(err, syscall.ENOSPC) {
-		return fmt.Errorf("%w: %w; delete other files on that file system, or enlarge it", replica.ErrNoSpace, err)
+		return fmt.Errorf("%w: %w; delete files on that file system, such as the snapshots of other lineages (see holdfast snapshot list), or enlarge it",
+			replica.ErrNoSpace, err)
 	}
 	return err
 }

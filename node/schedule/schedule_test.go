@@ -46,8 +46,8 @@ func TestSnapshotsAreDeletedEarlyOnlyIfThatHelps(t *testing.T) {
 		for _, file := range []string{"a", "b", "c", "d"} {
 			found = append(found, replica.SavedSnapshot{File: file, Bytes: 10})
 		}
-		limit := totalBytes(found) - tt.missing
-		enough := func(freed, existing int64) bool { return existing-freed <= limit }
+		// The file system does not report the freed space immediately.
+		enough := func(freed, _ int64) bool { return freed >= tt.missing }
 		got := ""
 		err := deleteOldest(found, enough, func(file string) error {
 			if file == tt.undeletable {

@@ -181,6 +181,10 @@ func (d *DiskReserve) leaves(dir string, bytes int64, stateBytes, maxReserve uin
 	if free-bytes >= int64(reserve) {
 		return nil
 	}
+	if reserve == maxReserve { // the figures would describe a file that is only partly written
+		return fmt.Errorf("%w: a backup or upload in %s must leave as much free as the store and the backups use, including itself; "+
+			"delete old backups or other files on that file system, or enlarge it", ErrNoSpace, dir)
+	}
 	return fmt.Errorf("%w: %s has %s free, and %s is reserved for the Raft log and its snapshots; delete other files on that file system, or enlarge it",
 		ErrNoSpace, dir, humanize.IBytes(uint64(free)), humanize.IBytes(reserve))
 }

@@ -286,7 +286,7 @@ func snapshotListCommand() *cli.Command {
 		Description: "Without LOCATION, this lists the scheduled snapshots of all members, and requires the root role.\n" +
 			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.\n\n" +
 			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +
-			"cluster. This cluster never deletes its snapshots.",
+			"cluster. Such snapshots are never deleted automatically.",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Present() {
 				return snapshotListLocation(ctx, cmd)
