@@ -129,7 +129,7 @@ func TestNewClusterHasDefaultQuota(t *testing.T) {
 		cfg := c.singleConfig("n1", t.TempDir())
 		m := start(t, cfg)
 		put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
-		require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
+		require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes, Capacity: kernel.MaxQuotaBytes}, m.Replica().Usage())
 	})
 }
 
