@@ -41,6 +41,7 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 			continue
 		}
 		rejected := o.Status == http.StatusBadRequest
+		maySkip := o.Mode != overwrite || len(r.V3) > 0 // even an overwrite skips the queues of v3 locks
 		switch {
 		case o.Op == jepsen.Backup && rejected && strings.Contains(o.Error, fileExists) && b.Outcome == jepsen.Fail &&
 			!strings.Contains(b.Error, cannotRemove):
@@ -48,7 +49,7 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 				"%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b), b.Error)
 		case o.Op == jepsen.RestoreTable && rejected && b.Outcome == jepsen.OK && !strings.Contains(o.Error, overQuota) &&
-			!(o.Mode != overwrite && strings.Contains(o.Error, allSkipped)) &&
+			!(maySkip && strings.Contains(o.Error, allSkipped)) &&
 			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
 			c.Add(anomaly.LostBackup, o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b))
