@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"holdfast/jepsen"
@@ -26,12 +27,17 @@ const (
 // startServer starts a server that finds its cluster by gossip. adjust, if not nil, changes its settings.
 func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server {
 	return d.start(name, ip, func(cfg *node.Config) {
-		cfg.Mode, cfg.QuotaBytes = node.ModeServer, 0
-		cfg.StartGossip = startPrivateGossip
+		asServer(cfg)
 		if adjust != nil {
 			adjust(cfg)
 		}
 	})
+}
+
+func asServer(cfg *node.Config) {
+	cfg.Mode = node.ModeServer
+	cfg.QuotaBytes = 0
+	cfg.StartGossip = startPrivateGossip
 }
 
 // startPrivateGossip starts gossip on a drill's network, which has no UDP. With RequireTLS, packets travel over peer
@@ -138,7 +144,27 @@ func (d *drill) regrow(first *server) {
 	must("recover during a join", d.recover(dir, 0))
 	first = d.startServer(firstName, d.IP, nil).awaitReady()
 	first.request("GET", "/v2/keys/drill", nil)
-	second = d.startServer(secondName, secondIP, nil)
-	mustFail("join the recovered cluster from the old one", second.Join(ctx, root, d.IP), node.ErrTwoClusters)
+	d.joinFromOldCluster()
 	mustFail("leave as the only voter", first.Leave(ctx, root), node.ErrStillMember)
+}
+
+// joinFromOldCluster checks that the second server cannot join the cluster that has replaced its own. If it still lists
+// the first server as a member, it may meet that cluster and stop at any time.
+func (d *drill) joinFromOldCluster() {
+	const step = "join the recovered cluster from the old one"
+	var superseded atomic.Bool
+	second := d.launch(secondName, secondIP, asServer, func(err error) {
+		mustFail("run "+secondName, err, node.ErrSuperseded)
+		superseded.Store(true)
+	})
+	await("start "+secondName, func() bool { return len(second.open) > 0 || superseded.Load() })
+	if superseded.Load() {
+		return
+	}
+	switch err := second.Join(context.Background(), node.Embedder(), d.IP); {
+	case err == nil:
+		mustFail(step, err, node.ErrTwoClusters)
+	case !errors.Is(err, node.ErrTwoClusters):
+		await(fmt.Sprintf("%s: stop after the error %q", step, err), superseded.Load)
+	}
 }
