@@ -154,9 +154,9 @@ func (f *injection) mayPersist() bool {
 func (c *core) suffersFrom(f *injection) bool {
 	switch {
 	case f.Action == fault.DNSOutage:
-		// The members must have had the time to learn each other's addresses.
+		// The members must have had the time to learn each other's addresses. A server has no peers until it has joined.
 		return !f.beganHealthy || slices.ContainsFunc(c.members, func(m *machine) bool {
-			return m.proc == nil || m.proc.started > f.began-int64(time.Second)
+			return m.proc == nil || !m.proc.applied || m.proc.firstAppliedAt > f.began-int64(time.Second)
 		})
 	case f.Action == fault.Partition && f.Variant != fault.Clients:
 		return false

@@ -50,17 +50,18 @@ type machine struct {
 // process is a simulated process and its reported state. It implements engine.Hooks.
 type process struct {
 	*engine.Process
-	m          *machine
-	started    int64              // when the process started
-	earlier    bool               // runs the earlier version
-	tookRole   bool               // has reported a role; set only in mixed-version runs
-	applied    bool               // has applied an entry
-	reads      map[string]arrival // the linearizable reads that have not been served; never iterated
-	unsynced   uint64             // index of the first entry that the process has not synced, or 0 before it stores any
-	syncedAt   int64              // when the last sync of the log ended
-	term       uint64             // last reported Raft term
-	last       logEntry           // last applied entry
-	logFailure string             // describes the failed log write or sync, if any
+	m              *machine
+	started        int64              // when the process started
+	earlier        bool               // runs the earlier version
+	tookRole       bool               // has reported a role; set only in mixed-version runs
+	applied        bool               // has applied an entry
+	firstAppliedAt int64              // when it first did
+	reads          map[string]arrival // the linearizable reads that have not been served; never iterated
+	unsynced       uint64             // index of the first entry that the process has not synced, or 0 before it stores any
+	syncedAt       int64              // when the last sync of the log ended
+	term           uint64             // last reported Raft term
+	last           logEntry           // last applied entry
+	logFailure     string             // describes the failed log write or sync, if any
 	// onNote, if set, receives the notes of the process, which the checkers then do not see.
 	onNote func(kind note.Kind, data []byte)
 

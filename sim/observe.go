@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -187,6 +188,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 			w.onEvent(fault.Replay, p.m)
 		}
 		p.applied = true
+		p.firstAppliedAt = cmp.Or(p.firstAppliedAt, p.m.w.Now())
 	}
 	if c.LogIndex > w.applied {
 		if !c.Restored {
