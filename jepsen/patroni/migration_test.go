@@ -24,9 +24,7 @@ import (
 // TestMigrationKeepsPrimary follows the procedure in docs/guides/migration.md for both of Patroni's APIs. The primary must
 // keep running, and a switchover must work afterward.
 func TestMigrationKeepsPrimary(t *testing.T) {
-	if *bin == "" {
-		*bin = process.TestProgram(t).Path
-	}
+	buildUnlessSet(t)
 	for _, section := range []string{"etcd", "etcd3"} {
 		t.Run(section, func(t *testing.T) { migrate(t, section) })
 	}
@@ -58,9 +56,7 @@ func migrate(t *testing.T, section string) {
 // tools. Patroni logs in to each store with the password that was set in the first. The test requires "make etcd37".
 func TestSnapshotMovesToHoldfastAndBack(t *testing.T) {
 	t.Chdir("../..") // for the programs in bin/
-	if *bin == "" {
-		*bin = process.TestProgram(t).Path
-	}
+	buildUnlessSet(t)
 	program, err := process.FromPath("bin/etcd37")
 	require.NoError(t, err)
 	etcd := process.TestCluster(t, program, 1)

@@ -30,9 +30,7 @@ const (
 // TestRevertKeepsPrimary undoes a bad configuration change after a switchover, first by reverting Patroni's whole prefix,
 // and then only that change. The configuration must be back, and the primary must not change.
 func TestRevertKeepsPrimary(t *testing.T) {
-	if *bin == "" {
-		*bin = process.TestProgram(t).Path
-	}
+	buildUnlessSet(t)
 	t.Run("asynchronous", func(t *testing.T) { revertConfiguration(t, false) })
 	t.Run("synchronous and failsafe", func(t *testing.T) { revertConfiguration(t, true) })
 }

@@ -21,14 +21,20 @@ var (
 	v3      = flag.Bool("v3", false, "use Patroni's etcd3 section; with -secured, this requires etcdctl")
 )
 
+// buildUnlessSet points -bin at a new build, unless the flag is set. The build is deleted when the test ends.
+func buildUnlessSet(t *testing.T) {
+	if *bin == "" {
+		*bin = process.TestProgram(t).Path
+		t.Cleanup(func() { *bin = "" })
+	}
+}
+
 // TestPrimarySurvivesMemberKills restarts one member just as the next is killed, and checks that Patroni keeps its
 // primary.
 func TestPrimarySurvivesMemberKills(t *testing.T) {
 	require.Positive(t, *returns, "-returns")
 	require.GreaterOrEqual(t, *away, time.Second, "-away")
-	if *bin == "" {
-		*bin = process.TestProgram(t).Path
-	}
+	buildUnlessSet(t)
 	program, err := process.FromPath(*bin)
 	require.NoError(t, err)
 	// The postgres user cannot access t.TempDir.

@@ -13,16 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/jepsen/campaign"
-	"holdfast/jepsen/process"
 )
 
 // TestPrimarySurvivesStalls checks that Patroni demotes its primary no more often than on etcd when the member that it
 // uses is isolated, frozen or slow. The test requires etcd 3.4 and "make etcd37".
 func TestPrimarySurvivesStalls(t *testing.T) {
+	buildUnlessSet(t)
 	holdfast := *bin
-	if holdfast == "" {
-		holdfast = process.TestProgram(t).Path
-	}
 	for api, etcd := range map[string]string{"v2": "etcd", "v3": "../../bin/etcd37"} {
 		t.Run(api, func(t *testing.T) {
 			t.Parallel()
