@@ -31,7 +31,7 @@ func quotaCommand() *cli.Command {
 			{
 				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "yes", Usage: "allow a quota that a majority of the voters cannot hold, without a prompt", Local: true},
+					&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 				},
 				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. It applies until you\n" +
 					"change it, regardless of flags and restarts. Lowering the quota never deletes keys.\n\n" +
@@ -112,15 +112,15 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 
+	if err := checkQuotaHoldsStore(ctx, cmd, c, bytes); err != nil {
+		return err
+	}
 	query := url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}
 	response, err := c.Write(ctx, http.MethodPut, "/v2/quota", query, nil)
 	if rejection, ok := errors.AsType[*client.StoreError](err); ok && rejection.Status == http.StatusConflict {
 		cmdline.Warn(cmd, "warning: %s", strings.TrimSuffix(rejection.Message, etcdv2.ForceQuotaAdvice))
-		if !cmd.Bool("yes") {
-			retry := newCommandLine(cmd, "quota set").enable("yes").keys(text, false /* isPrefix */)
-			if err := confirm(ctx, cmd, "Set the quota to "+formatSize(bytes)+" anyway?", retry.String()); err != nil {
-				return fmt.Errorf("quota set: %w", err)
-			}
+		if err := confirmQuota(ctx, cmd, bytes); err != nil {
+			return err
 		}
 		query.Set("force", "true")
 		response, err = c.Write(ctx, http.MethodPut, "/v2/quota", query, nil)
@@ -130,6 +130,36 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 		return requestError("quota set", c, err)
 	}
 	return printResponse(cmd, response.Body, describeQuota(quota))
+}
+
+// checkQuotaHoldsStore warns about a quota below the store's size, which usually means that the unit is missing. On a
+// terminal, it also prompts for confirmation.
+func checkQuotaHoldsStore(ctx context.Context, cmd *cli.Command, c *client.Client, bytes int64) error {
+	current, err := decodeResponse[etcdv2.Quota](c.Get(ctx, "/v2/quota", nil))
+	if err != nil {
+		return requestError("quota set", c, err)
+	}
+	if bytes == 0 || bytes >= current.SizeBytes {
+		return nil
+	}
+	cmdline.Warn(cmd, "warning: the store already uses %s, so a quota of %s rejects new keys and leases, and may compact the history",
+		formatSize(current.SizeBytes), formatSize(bytes))
+	if !isInteractive(cmd) {
+		return nil
+	}
+	return confirmQuota(ctx, cmd, bytes)
+}
+
+// confirmQuota prompts for confirmation of a new quota, unless --yes is set.
+func confirmQuota(ctx context.Context, cmd *cli.Command, bytes int64) error {
+	if cmd.Bool("yes") {
+		return nil
+	}
+	retry := newCommandLine(cmd, "quota set").enable("yes").keys(cmd.Args().First(), false /* isPrefix */)
+	if err := confirm(ctx, cmd, "Set the quota to "+formatSize(bytes)+" anyway?", retry.String()); err != nil {
+		return fmt.Errorf("quota set: %w", err)
+	}
+	return nil
 }
 
 // du implements "holdfast du".
