@@ -12,7 +12,7 @@ import (
 // describes the format.
 
 // Lower values of entryVersion were used by development builds only.
-const entryVersion = 4
+const entryVersion = 5
 
 const (
 	kindBatch   = 0

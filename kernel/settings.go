@@ -33,6 +33,8 @@ type MemberSettings struct {
 	// member has no schedule.
 	SnapshotInterval clustertime.Time
 	SnapshotRetain   int
+	// SnapshotLogInterval is the time between uploads of the log, or 0 if the member does not upload it.
+	SnapshotLogInterval clustertime.Time
 }
 
 // Settings are the values that apply to the whole cluster. They change only at the end of an entry.
@@ -98,10 +100,11 @@ func (p *PublishSettings) fields(c *codec) {
 	number(c, &p.DeadServerAfter)
 	number(c, &p.SnapshotInterval)
 	number(c, &p.SnapshotRetain)
+	number(c, &p.SnapshotLogInterval)
 	c.require(isQuota(p.Capacity.Memory) && isQuota(p.Capacity.Disk) && isQuota(p.QuotaBytes), "capacity or quota out of range")
 	c.require(MinHistoryEvents <= p.HistoryEvents && p.HistoryEvents <= MaxHistoryEvents, "length of the event history out of range")
 	c.require(p.Retention.valid(), "retention out of range")
-	c.require(p.DeadServerAfter >= 0 && p.SnapshotInterval >= 0 && p.SnapshotRetain >= 0, "negative setting")
+	c.require(p.DeadServerAfter >= 0 && p.SnapshotInterval >= 0 && p.SnapshotRetain >= 0 && p.SnapshotLogInterval >= 0, "negative setting")
 }
 
 func (p *PublishSettings) apply(s *State) Result {

@@ -21,7 +21,7 @@ import (
 // docs/internals/formats.md describes the format.
 const (
 	snapshotMagic      = "HOLDFAST"
-	snapshotVersion    = 5 // lower versions were used by development builds only
+	snapshotVersion    = 6 // lower versions were used by development builds only
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
@@ -133,7 +133,8 @@ func (s *State) EstimateSnapshotSize() int64 {
 	return size
 }
 
-// WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
+// WithoutRestore drops the restore job and any staged data, which a restore ignores. Later entries of the log can depend
+// on them, so they cannot be applied to the result.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job = nil
 	sn.restore = nil
@@ -141,8 +142,10 @@ func (sn *Snapshot) WithoutRestore() {
 	sn.stagedSecrets = nil
 	sn.stagedAccess = nil
 	sn.stagedV3 = V3{}
-	sn.logins = access.NewLoginTable().View()
 }
+
+// WithoutLogins drops the logins, which are meaningless outside this cluster. The result of an entry never depends on them.
+func (sn *Snapshot) WithoutLogins() { sn.logins = access.NewLoginTable().View() }
 
 // WithoutV3Keys returns a copy that has no v3 keys and no v3 history, but still has the revision and the leases.
 func (sn *Snapshot) WithoutV3Keys() *Snapshot {
@@ -194,6 +197,7 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(s.clock.now))
 	b = binary.AppendUvarint(b, uint64(s.clock.base))
 	b = binary.AppendVarint(b, s.clock.wall)
+	b = binary.AppendVarint(b, s.unixMilli)
 	b = binary.AppendUvarint(b, uint64(s.settings.HistoryEvents))
 	b = binary.AppendUvarint(b, s.cluster.lastUID)
 	b = appendNumbers(b, s.settings.QuotaBytes, s.settings.QuotaOverride, s.settings.CapacityBytes)

@@ -166,6 +166,7 @@ func (l *loader) loadState(r *wire.Reader) {
 	s.clock.now = r.Time(clustertime.Max)
 	s.clock.base = r.Time(s.clock.now)
 	s.clock.wall = r.Varint()
+	s.unixMilli = r.Varint()
 	historyEvents := r.Uvarint()
 	s.cluster.lastUID = r.Uvarint()
 	s.settings = Settings{HistoryEvents: int(historyEvents), QuotaBytes: readQuota(r), QuotaOverride: readQuota(r), CapacityBytes: readQuota(r)}

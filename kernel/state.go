@@ -22,6 +22,7 @@ type State struct {
 	index        tree.Index // store index of the last change
 	appliedIndex LogIndex   // log index of the last applied entry
 	historyHash  uint64     // see HistoryHash
+	unixMilli    int64      // see UnixMilli
 
 	settings Settings
 	cluster  memberTable
@@ -40,13 +41,12 @@ type State struct {
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
-	stats     Stats
-	events    []*tree.Event  // events of the entry being applied
-	changes   []mvcc.Event   // its v3 events
-	activity  V3Activity     // its v3 operations
-	scanned   int            // its scan cost so far
-	unixMilli int64          // its wall-clock time
-	author    *author.Author // see envOf
+	stats    Stats
+	events   []*tree.Event  // events of the entry being applied
+	changes  []mvcc.Event   // its v3 events
+	activity V3Activity     // its v3 operations
+	scanned  int            // its scan cost so far
+	author   *author.Author // see envOf
 }
 
 // New returns the state of a new cluster: empty, at store index 0.
@@ -73,6 +73,10 @@ func (s *State) ClockSession() ClockSession { return s.clock.session }
 
 // Now returns the cluster time as of the last entry.
 func (s *State) Now() clustertime.Time { return s.clock.now }
+
+// UnixMilli returns the leader's wall clock in the last batch of commands, in Unix milliseconds, or 0 before the first one.
+// The v3 revisions of that batch are stamped with it.
+func (s *State) UnixMilli() int64 { return s.unixMilli }
 
 // HistoryHash returns a running hash of all applied entries, their log indices and their results. Members that have
 // applied the same log have the same hash at the same log index. It survives snapshots.

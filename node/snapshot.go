@@ -61,6 +61,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		release()
 		return nil, err
 	}
+	state.WithoutRestore()
 	opened := time.Now()
 	s := &Snapshot{
 		ExportedSnapshot: state,

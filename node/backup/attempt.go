@@ -73,7 +73,7 @@ func (a *attempt) discard(ctx context.Context, storage Storage) error {
 		return err
 	}
 	for _, suffix := range []string{shardSuffix, metadataSuffix} {
-		files, err := storage.Find(ctx, "-"+a.fileID()+suffix, false /* recursive */)
+		files, err := FindAll(ctx, storage, "-"+a.fileID()+suffix, false /* recursive */)
 		if err != nil {
 			return err
 		}

@@ -1,11 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path"
 	"path/filepath"
@@ -142,6 +144,9 @@ func temporaryName(writer string) string { return ".holdfast-" + writer + ".tmp"
 
 // Create implements Storage. The file has a temporary name until it is complete.
 func (d *directory) Create(ctx context.Context, name string, write func(io.Writer) error) (err error) {
+	if err := d.createParent(name); err != nil {
+		return err
+	}
 	temporary := path.Join(d.path, temporaryName(d.writer))
 	f, err := d.root.OpenFile(temporary, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -157,7 +162,7 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 	if err != nil {
 		return errors.Join(err, d.root.Remove(temporary))
 	}
-	if err := d.sync(); err != nil {
+	if err := d.syncParent(name); err != nil {
 		return errors.Join(err, d.root.Remove(path.Join(d.path, name)))
 	}
 	return nil
@@ -190,8 +195,22 @@ func (d *directory) rename(temporary, name string) error {
 	return nil
 }
 
-// sync flushes the directory's entries to disk.
-func (d *directory) sync() error { return d.syncDir(d.path) }
+// createParent creates the subdirectory in the name of a file, if there is one.
+func (d *directory) createParent(name string) error {
+	dir := path.Dir(name)
+	if dir == "." {
+		return nil
+	}
+	if err := d.root.MkdirAll(path.Join(d.path, dir), 0o700); err != nil {
+		return err
+	}
+	return d.syncParent(dir) // even if it existed, because its creator may have crashed
+}
+
+// syncParent flushes the directory entry of a file to disk.
+func (d *directory) syncParent(name string) error {
+	return d.syncDir(path.Join(d.path, path.Dir(name)))
+}
 
 // syncAncestors syncs all ancestors of the directory, which this process or a crashed one may have just created.
 func (d *directory) syncAncestors() error {
@@ -222,32 +241,44 @@ func (d *directory) Remove(_ context.Context, name string) error {
 	if err := d.root.Remove(path.Join(d.path, name)); err != nil {
 		return err
 	}
-	return d.sync()
+	return d.syncParent(name)
 }
 
 // Find implements Storage.
-func (d *directory) Find(ctx context.Context, suffix string, recursive bool) (found []File, err error) {
-	files, err := fs.Sub(d.root.FS(), d.path)
-	if err != nil {
-		return nil, err
-	}
-	err = fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, walkErr error) error {
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case name == ".": // an unreadable starting directory fails the whole search
-			return walkErr
-		case entry.IsDir() && (!recursive || entry.Name() == "lost+found"):
-			return fs.SkipDir
-		case walkErr == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
-			return nil
-		case len(found) == MaxFound:
-			return ErrTooMany
+func (d *directory) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error] {
+	return func(yield func(File, error) bool) {
+		files, err := fs.Sub(d.root.FS(), d.path)
+		if err != nil {
+			yield(File{}, err)
+			return
 		}
-		found = append(found, describeFile(files, name, walkErr))
-		return nil
-	})
-	return found, err
+		start := cmp.Or(dir, ".")
+		err = fs.WalkDir(files, start, func(name string, entry fs.DirEntry, walkErr error) error {
+			switch {
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case name == dir && errors.Is(walkErr, fs.ErrNotExist):
+				return nil
+			case name == start: // an unreadable starting directory fails the whole search
+				return walkErr
+			case entry.IsDir() && entry.Name() == "lost+found":
+				return fs.SkipDir
+			case entry.IsDir() && !recursive:
+				if strings.HasSuffix(name+"/", suffix) && !yield(File{Name: name + "/"}, nil) {
+					return fs.SkipAll
+				}
+				return fs.SkipDir
+			case walkErr == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
+				return nil
+			case !yield(describeFile(files, name, walkErr), nil):
+				return fs.SkipAll
+			}
+			return nil
+		})
+		if err != nil {
+			yield(File{}, err)
+		}
+	}
 }
 
 // describeFile returns the File for an entry of a directory walk. Its Err is walkErr, or else the error from Stat.
@@ -269,7 +300,7 @@ func (d *directory) Close() error { return d.root.Close() }
 // have a subdirectory of its own.
 func (d *directory) backupBytes(ctx context.Context) (bytes int64) {
 	top := directory{root: d.root, path: "."}
-	shards, _ := top.Find(ctx, shardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
+	shards, _ := FindAll(ctx, &top, shardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
 	for _, shard := range shards {
 		bytes += shard.Size
 	}

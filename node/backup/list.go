@@ -76,7 +76,7 @@ func (b *Creator) List(ctx context.Context, location string) (_ *Listing, err er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	files, err := storage.Find(ctx, manifestSuffix, true /* recursive */)
+	files, err := FindAll(ctx, storage, manifestSuffix, true /* recursive */)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"net/url"
 	"path"
 	"strings"
@@ -15,15 +16,16 @@ import (
 type Storage interface {
 	// Create creates a file with the output of write. If it returns nil, the file is complete and durable. If the name
 	// is taken, the existing file is unchanged and the error wraps fs.ErrExist. After other errors, remote storage may
-	// still have created the file.
+	// still have created the file. The name may begin with one directory, which need not exist.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
 	// Open opens a file. The error wraps fs.ErrNotExist if the file does not exist.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	// Remove removes a file. If the file does not exist, the error is nil or wraps fs.ErrNotExist.
 	Remove(ctx context.Context, name string) error
-	// Find returns the files whose names end in suffix, including those in subdirectories if recursive is true. It
-	// returns ErrTooMany if there are more than MaxFound.
-	Find(ctx context.Context, suffix string, recursive bool) ([]File, error)
+	// Find yields the files in dir whose names end in suffix, in any order. An error ends the listing. dir is "" for the top
+	// level, and counts as empty if it does not exist. Names include dir. If recursive is true, Find searches subdirectories
+	// too. Otherwise it treats each as a file whose name ends with a slash.
+	Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error]
 	// Close releases the storage's resources.
 	Close() error
 }
@@ -37,11 +39,25 @@ type File struct {
 	Err error
 }
 
-// MaxFound is the maximum number of files that Storage.Find returns.
+// MaxFound is the maximum number of files that [FindAll] returns.
 const MaxFound = 100_000
 
 // ErrTooMany is returned when a listing is too large.
 var ErrTooMany = reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
+
+// FindAll returns the results of Storage.Find for the top level. It returns ErrTooMany if there are more than MaxFound.
+func FindAll(ctx context.Context, storage Storage, suffix string, recursive bool) (found []File, _ error) {
+	for file, err := range storage.Find(ctx, "", suffix, recursive) {
+		if err != nil {
+			return found, err
+		}
+		if len(found) == MaxFound {
+			return found, ErrTooMany
+		}
+		found = append(found, file)
+	}
+	return found, nil
+}
 
 // Locations opens the storage for a location URL.
 type Locations struct {

@@ -50,6 +50,12 @@ var sharedFlags = []struct {
 		}
 		return time.Duration(m.SnapshotInterval).String()
 	}},
+	{name: "snapshot-log-interval", outcome: "the leader's value applies", format: func(m *kernel.MemberSettings) string {
+		if m.SnapshotInterval == 0 {
+			return ""
+		}
+		return time.Duration(m.SnapshotLogInterval).String()
+	}},
 	{name: "snapshot-retain", outcome: "the largest applies", format: func(m *kernel.MemberSettings) string {
 		switch m.SnapshotRetain {
 		case 0:

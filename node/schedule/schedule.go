@@ -435,7 +435,7 @@ func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
 func (s *Schedule) find(
 	ctx context.Context, storage backup.Storage, filter replica.SnapshotFilter,
 ) (found []replica.SavedSnapshot, _ error) {
-	files, err := storage.Find(ctx, Suffix, false /* recursive */)
+	files, err := backup.FindAll(ctx, storage, Suffix, false /* recursive */)
 	if err != nil {
 		return nil, err
 	}

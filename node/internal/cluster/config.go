@@ -87,12 +87,13 @@ type Config struct {
 	// Capacity, QuotaBytes, HistoryEvents, Retention and the snapshot schedule are published to the cluster, as is
 	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to
 	// kernel.DefaultQuotaBytes if that is not set either. Package node sets the schedule.
-	Capacity         kernel.Capacity
-	QuotaBytes       int64
-	HistoryEvents    int
-	Retention        kernel.Retention
-	SnapshotInterval time.Duration
-	SnapshotRetain   int
+	Capacity            kernel.Capacity
+	QuotaBytes          int64
+	HistoryEvents       int
+	Retention           kernel.Retention
+	SnapshotInterval    time.Duration
+	SnapshotRetain      int
+	SnapshotLogInterval time.Duration
 	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
 	// identity, directory, network, logger and persistence callbacks.
 	Replica replica.Config

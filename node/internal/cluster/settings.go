@@ -26,11 +26,12 @@ func (c *Config) settings() kernel.MemberSettings {
 			Memory: cmp.Or(c.Capacity.Memory, kernel.MaxQuotaBytes),
 			Disk:   cmp.Or(c.Capacity.Disk, kernel.MaxQuotaBytes),
 		},
-		QuotaBytes:       cmp.Or(c.QuotaBytes, defaultQuota),
-		HistoryEvents:    cmp.Or(c.HistoryEvents, kernel.DefaultHistoryEvents),
-		Retention:        c.Retention,
-		SnapshotInterval: clustertime.Time(c.SnapshotInterval),
-		SnapshotRetain:   c.SnapshotRetain,
+		QuotaBytes:          cmp.Or(c.QuotaBytes, defaultQuota),
+		HistoryEvents:       cmp.Or(c.HistoryEvents, kernel.DefaultHistoryEvents),
+		Retention:           c.Retention,
+		SnapshotInterval:    clustertime.Time(c.SnapshotInterval),
+		SnapshotRetain:      c.SnapshotRetain,
+		SnapshotLogInterval: clustertime.Time(c.SnapshotLogInterval),
 	}
 }
 

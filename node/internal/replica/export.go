@@ -92,7 +92,7 @@ func (r *Replica) exportApplied(since kernel.LogIndex, knownLeader bool) (*Expor
 	}
 	exported.Snapshot = s.kernel.Snapshot()
 	exported.Term = s.lastCommandTerm.Load()
-	exported.WithoutRestore()
+	exported.WithoutLogins()
 	return exported, nil
 }
 
@@ -130,7 +130,7 @@ func (r *Replica) exportLog() (*ExportedSnapshot, error) {
 	}
 	exported.Snapshot = copied.Snapshot()
 	exported.Term = max(exported.Term, term)
-	exported.WithoutRestore()
+	exported.WithoutLogins()
 	return exported, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"net/http"
 	"strings"
 	"time"
@@ -184,26 +185,26 @@ func (s *storage) Remove(ctx context.Context, name string) error {
 }
 
 // Find implements backup.Storage.
-func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (found []backup.File, err error) {
-	for entry := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{
-		Prefix:    s.prefix,
-		Recursive: recursive,
-	}) {
-		switch {
-		case entry.Err != nil:
-			return nil, s.storageError(entry.Err)
-		case !strings.HasSuffix(entry.Key, suffix):
-			continue
-		case len(found) == backup.MaxFound:
-			return nil, backup.ErrTooMany
-		}
-		found = append(found, backup.File{
-			Name:     strings.TrimPrefix(entry.Key, s.prefix),
-			Size:     entry.Size,
-			Modified: entry.LastModified,
-		})
+func (s *storage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
+	options := minio.ListObjectsOptions{Prefix: s.prefix, Recursive: recursive}
+	if dir != "" {
+		options.Prefix += dir + "/"
 	}
-	return found, context.Cause(ctx) // the iterator stops without an error when ctx is canceled
+	return func(yield func(backup.File, error) bool) {
+		for entry := range s.client.ListObjectsIter(ctx, s.bucket, options) {
+			if entry.Err != nil {
+				yield(backup.File{}, s.storageError(entry.Err))
+				return
+			}
+			file := backup.File{Name: strings.TrimPrefix(entry.Key, s.prefix), Size: entry.Size, Modified: entry.LastModified}
+			if strings.HasSuffix(file.Name, suffix) && !yield(file, nil) {
+				return
+			}
+		}
+		if err := context.Cause(ctx); err != nil { // the iterator stops without an error when ctx is canceled
+			yield(backup.File{}, err)
+		}
+	}
 }
 
 // Close implements backup.Storage.

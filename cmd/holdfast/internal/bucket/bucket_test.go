@@ -168,7 +168,7 @@ func TestBucketCredentialsCanBeStoredSecrets(t *testing.T) {
 		for _, id = range []string{"first", "second"} {
 			st, err := s.Open(t.Context(), testBucket, "")
 			require.NoError(t, err)
-			_, err = st.Find(t.Context(), "", true)
+			_, err = backup.FindAll(t.Context(), st, "", true)
 			require.NoError(t, err)
 			require.Contains(t, sent, "Credential="+id+"/")
 			require.NoError(t, st.Close())
@@ -362,7 +362,7 @@ func TestErrorsHideCredentials(t *testing.T) {
 			return true
 		})
 		_, openErr := st.Open(t.Context(), "n")
-		_, findErr := st.Find(t.Context(), "n", true)
+		_, findErr := backup.FindAll(t.Context(), st, "n", true)
 		for what, err := range map[string]error{
 			"open":   openErr,
 			"find":   findErr,

@@ -364,7 +364,7 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	var files []backup.File
 	storage, err := bucket.OpenLocation(ctx, args[0], "", bucket.Environment)
 	if err == nil {
-		files, err = storage.Find(ctx, schedule.Suffix, false /* recursive */)
+		files, err = backup.FindAll(ctx, storage, schedule.Suffix, false /* recursive */)
 		err = errors.Join(err, storage.Close())
 	}
 	if err != nil {

@@ -1,0 +1,222 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"holdfast/node/backup"
+)
+
+// maxLogFiles bounds the memory of a listing. It allows for three files per second during a week.
+const maxLogFiles = 2_000_000
+
+// Catalog holds the lineages in a location, ordered by the time of their newest snapshot.
+type Catalog []*Lineage
+
+// List lists the snapshots and log files in a location, without reading them. It ignores all other files. Errors come from
+// the storage, or wrap backup.ErrTooMany.
+func List(ctx context.Context, storage backup.Storage) (Catalog, error) {
+	catalog, err := ListSnapshots(ctx, storage)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range catalog {
+		if err := l.listLogs(ctx, storage); err != nil {
+			return nil, err
+		}
+	}
+	return slices.DeleteFunc(catalog, func(l *Lineage) bool { return len(l.Snapshots)+len(l.Logs) == 0 }), nil
+}
+
+// ListLineage is like [List] for one lineage, which may have no files.
+func ListLineage(ctx context.Context, storage backup.Storage, name string) (*Lineage, error) {
+	catalog, err := ListSnapshots(ctx, storage)
+	if err != nil {
+		return nil, err
+	}
+	l := cmp.Or(catalog.Find(name), &Lineage{Name: name})
+	if err := l.listLogs(ctx, storage); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// ListSnapshots is like [List], but omits the log files, of which a location can have many thousands.
+func ListSnapshots(ctx context.Context, storage backup.Storage) (catalog Catalog, _ error) {
+	byName := map[string]*Lineage{}
+	count := 0
+	add := func(name string, snapshots ...Snapshot) {
+		if byName[name] == nil {
+			byName[name] = &Lineage{Name: name}
+			catalog = append(catalog, byName[name])
+		}
+		byName[name].Snapshots = append(byName[name].Snapshots, snapshots...)
+		count++
+	}
+	for f, err := range storage.Find(ctx, "", "", false /* recursive */) {
+		if err != nil {
+			return nil, err
+		}
+		if s, ok := ParseSnapshot(f.Name); ok && !errors.Is(f.Err, fs.ErrNotExist) {
+			s.Bytes = f.Size
+			add(s.Lineage, s)
+		} else if match := logDirPattern.FindStringSubmatch(f.Name); match != nil {
+			add(match[1]) // even without its snapshots, so that an older lineage is not mistaken for the only one
+		}
+		if count > backup.MaxFound {
+			return nil, backup.ErrTooMany
+		}
+	}
+	for _, l := range catalog {
+		slices.SortFunc(l.Snapshots, func(a, b Snapshot) int { return cmp.Or(a.Compare(b.Point), cmp.Compare(a.Kind, b.Kind)) })
+	}
+	slices.SortFunc(catalog, func(a, b *Lineage) int {
+		return cmp.Or(a.End().Time.Compare(b.End().Time), cmp.Compare(a.Name, b.Name))
+	})
+	return catalog, nil
+}
+
+// Find returns the lineage with the given name, or nil.
+func (c Catalog) Find(name string) *Lineage {
+	for _, l := range c {
+		if l.Name == name {
+			return l
+		}
+	}
+	return nil
+}
+
+// Select returns the lineage with the given name. If name is empty, it returns the only lineage, or else the only one that
+// spans the target. It never prefers the newest, which may be an empty cluster that was started by accident. The error
+// wraps ErrEmpty or ErrSeveralLineages.
+func (c Catalog) Select(name string, target Target) (*Lineage, error) {
+	if len(c) == 0 {
+		return nil, ErrEmpty
+	}
+	var names []string
+	var matches []*Lineage
+	for _, l := range c {
+		names = append(names, l.Name)
+		if l.Name == name || name == "" && (len(c) == 1 || l.spans(target)) {
+			matches = append(matches, l)
+		}
+	}
+	switch {
+	case len(matches) == 1:
+		return matches[0], nil
+	case name != "":
+		return nil, fmt.Errorf("%w for lineage %.64q; the location has %s", ErrEmpty, name, strings.Join(names, ", "))
+	}
+	return nil, fmt.Errorf("%w: %s", ErrSeveralLineages, strings.Join(names, ", "))
+}
+
+// Lineage holds the files of one lineage in a location.
+type Lineage struct {
+	// Name is a result of [LineageName].
+	Name string
+	// Snapshots is sorted by log index, and Logs by the last index of each file.
+	Snapshots []Snapshot
+	Logs      []LogFile
+}
+
+func (l *Lineage) listLogs(ctx context.Context, storage backup.Storage) error {
+	for f, err := range storage.Find(ctx, logDirPrefix+l.Name, logSuffix, false /* recursive */) {
+		if err != nil {
+			return err
+		}
+		if len(l.Logs) == maxLogFiles {
+			return backup.ErrTooMany
+		}
+		if file, ok := parseLogFile(f.Name, l.Name); ok && !errors.Is(f.Err, fs.ErrNotExist) {
+			file.Bytes = f.Size
+			l.Logs = append(l.Logs, file)
+		}
+	}
+	slices.SortFunc(l.Logs, func(a, b LogFile) int { return cmp.Or(a.Last.Compare(b.Last), cmp.Compare(a.First, b.First)) })
+	return nil
+}
+
+// End returns the newest point in any file, or the zero Point if there are no files. It is beyond the last range if log
+// files follow a gap and have no base yet.
+func (l *Lineage) End() (end Point) {
+	if n := len(l.Snapshots); n > 0 {
+		end = l.Snapshots[n-1].Point
+	}
+	if n := len(l.Logs); n > 0 && l.Logs[n-1].Last.Compare(end) > 0 {
+		end = l.Logs[n-1].Last
+	}
+	return end
+}
+
+// Ranges returns what can be recovered if all files are intact, oldest first. There is a gap between any two ranges.
+func (l *Lineage) Ranges() (ranges []Range) {
+	logs := slices.Clone(l.Logs)
+	slices.SortFunc(logs, func(a, b LogFile) int { return cmp.Compare(a.First, b.First) })
+	for _, base := range l.Snapshots {
+		if len(ranges) == 0 || ranges[len(ranges)-1].Last.Index < base.Index {
+			ranges = append(ranges, Range{First: base.Point})
+		}
+		last := &ranges[len(ranges)-1].Last
+		if base.Compare(*last) > 0 {
+			*last = base.Point
+		}
+		for ; len(logs) > 0 && logs[0].First <= last.Index+1; logs = logs[1:] {
+			if logs[0].Last.Index > last.Index {
+				*last = logs[0].Last
+			}
+		}
+	}
+	return ranges
+}
+
+// spans reports whether a target is in a range or in a gap. A gap counts, so that a missing file cannot make
+// [Catalog.Select] choose another cluster's data.
+func (l *Lineage) spans(target Target) bool {
+	points := l.outline()
+	hasEarlier := slices.ContainsFunc(points, func(p Point) bool { return target.compare(p) >= 0 })
+	hasLater := slices.ContainsFunc(points, func(p Point) bool { return target.compare(p) <= 0 })
+	return hasEarlier && hasLater
+}
+
+// outline returns the bounds of the ranges and the ends of the log files, in log order. It omits the snapshots within a
+// range, whose times may come from a follower's clock.
+func (l *Lineage) outline() (points []Point) {
+	for _, r := range l.Ranges() {
+		points = append(points, r.First, r.Last)
+	}
+	for _, f := range l.Logs {
+		points = append(points, f.Last)
+	}
+	slices.SortFunc(points, Point.Compare)
+	return points
+}
+
+// locate returns the range that holds a target, or an error of [Reader.Rebuild] if the names alone rule that out.
+func (l *Lineage) locate(target Target) (Range, error) {
+	if !target.Time.IsZero() {
+		c := crossings{target: target}
+		for _, p := range l.outline() {
+			c.add(p)
+		}
+		if err := c.check(); err != nil {
+			return Range{}, err
+		}
+	}
+	failure := &UnrecoverableError{Target: target}
+	for _, r := range slices.Backward(l.Ranges()) {
+		if r.Contains(target) || target.isEnd() && r.Last.Index == l.End().Index {
+			return r, nil
+		}
+		if !target.precedes(r.First) {
+			failure.Before = &r.Last
+			break
+		}
+		failure.After = &r.First
+	}
+	return Range{}, failure
+}

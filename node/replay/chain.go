@@ -1,0 +1,120 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"holdfast/kernel"
+	"holdfast/node/archive"
+)
+
+// chain applies log files to a base.
+type chain struct {
+	reader *Reader
+	base   Snapshot
+	meta   archive.Meta
+	// state is verified, except during a call of apply.
+	state   *kernel.State
+	decoder logDecoder
+	// blocker is the error of a file that would have advanced the state, or nil.
+	blocker error
+}
+
+// loadChain loads a base, and checks it against its name.
+func (r *Reader) loadChain(ctx context.Context, base Snapshot) (*chain, error) {
+	in, err := r.Storage.Open(ctx, base.Name())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", base.Name(), err)
+	}
+	state, meta, err := archive.Load(&sourceReader{ctx: ctx, r: in})
+	if err := errors.Join(err, in.Close()); err != nil {
+		return nil, fmt.Errorf("%s: %w", base.Name(), err)
+	}
+	at := PointOf(state)
+	lineage := LineageName(state.Lineage())
+	if lineage != base.Lineage || at.Index != base.Index || at.Revision != base.Revision {
+		return nil, fmt.Errorf("%s: %w: it holds log index %d and revision %d of lineage %s",
+			base.Name(), ErrDamaged, at.Index, at.Revision, lineage)
+	}
+	return &chain{reader: r, base: base, meta: meta, state: state}, nil
+}
+
+// An opener opens a log file.
+type opener func() (io.ReadCloser, error)
+
+// files yields each log file that includes or continues the state at that time. It yields redundant files too, because they
+// reveal a copy of the cluster that uses the same location.
+func (c *chain) files(ctx context.Context) iter.Seq2[LogFile, opener] {
+	return func(yield func(LogFile, opener) bool) {
+		prefetch := prefetcher{storage: c.reader.Storage}
+		defer prefetch.downloads.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		logs := c.reader.Lineage.Logs
+		for i, file := range logs {
+			if applied := c.state.AppliedIndex(); file.Last.Index < applied || file.First > applied+1 {
+				continue
+			}
+			if !yield(file, func() (io.ReadCloser, error) { return prefetch.open(ctx, logs[i:]) }) {
+				return
+			}
+		}
+	}
+}
+
+// apply applies the new entries of a file, and calls applied after each. If the file cannot be used, it restores the
+// previous state and returns false. It then also returns an error, unless another file may replace this one.
+func (c *chain) apply(ctx context.Context, file LogFile, open opener, applied func(*kernel.EntryResult)) (ok bool, _ error) {
+	verified := c.state.Copy()
+	advances := file.Last.Index > verified.AppliedIndex()
+	err := c.applyAndVerify(ctx, file, open, applied)
+	if err == nil {
+		if advances {
+			c.blocker = nil
+		}
+		return true, nil
+	}
+	c.state = verified
+	err = fmt.Errorf("%s: %w", file.Name(), err)
+	if !isUnusable(err) {
+		return false, err
+	}
+	if advances {
+		c.blocker = err
+	}
+	c.reader.skip(err)
+	return false, nil
+}
+
+func (c *chain) applyAndVerify(ctx context.Context, file LogFile, open opener, applied func(*kernel.EntryResult)) error {
+	in, err := open()
+	if err != nil {
+		return err
+	}
+	var result kernel.EntryResult
+	h, err := c.decoder.decode(ctx, in, file, c.state.Lineage(), func(index kernel.LogIndex, data []byte) (err error) {
+		if index <= c.state.AppliedIndex() {
+			return nil
+		}
+		if len(data) == 0 {
+			c.state.Skip(index)
+			result = kernel.EntryResult{}
+		} else if result, err = c.state.Apply(index, data); err != nil {
+			return err
+		}
+		applied(&result)
+		return nil
+	})
+	if err := errors.Join(err, in.Close()); err != nil {
+		return err
+	}
+	if c.state.HistoryHash() != h.Hash || PointOf(c.state) != h.Last {
+		return fmt.Errorf("%w: the history hash at log index %d does not match; "+
+			"either a copy of the cluster has used the same location, or build %q, which wrote the file, is incompatible",
+			ErrDiverged, h.Last.Index, h.Build)
+	}
+	return nil
+}
