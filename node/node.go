@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,7 +82,9 @@ func New(cfg Config) *Node {
 	cfg.V3Limits = cfg.V3Limits.OrDefault()
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	if cfg.Schedule.Location != "" {
+		cfg.Schedule.Build = strings.TrimSpace(cfg.Build + " " + cfg.Revision)
 		cfg.SnapshotInterval = cfg.Schedule.Interval
+		cfg.SnapshotLogInterval = cfg.Schedule.LogInterval
 		cfg.SnapshotRetain = min(cmp.Or(cfg.Schedule.Retain, health.RetainAll), health.RetainAll)
 	}
 	cfg.Replica.Meter = load.NewMeter()
@@ -167,6 +170,9 @@ func (n *Node) Close() error {
 	n.finish(nil)
 	if !n.started.Load() || n.closed.Swap(true) {
 		return nil
+	}
+	if m := n.Member(); m != nil && m.schedule != nil {
+		m.schedule.AwaitLastUpload()
 	}
 	return n.manager.Close()
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
+	"holdfast/node/replay"
 	"holdfast/node/schedule"
 	"holdfast/transport/latency"
 )
@@ -52,9 +53,9 @@ func (n *Node) localSnapshots(ctx context.Context, f SnapshotFilter) ([]replica.
 // They are abbreviated as in a [SavedSnapshot].
 func (m *Member) SnapshotLineages() (lineages []string) {
 	for _, recovery := range m.Applied().Recoveries {
-		lineages = append(lineages, schedule.LineageName(recovery.From))
+		lineages = append(lineages, replay.LineageName(recovery.From))
 	}
-	return append(lineages, schedule.LineageName(m.Identity().Lineage))
+	return append(lineages, replay.LineageName(m.Identity().Lineage))
 }
 
 // SavedSnapshots returns the snapshots that match a filter, and an error for each member that failed to list them. The

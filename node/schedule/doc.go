@@ -1,10 +1,13 @@
-// Package schedule periodically saves snapshots of the entire store to a directory or bucket, and deletes old
-// snapshots.
+// Package schedule backs up the entire store to a directory or bucket. It saves snapshots, uploads the applied log
+// between them, and deletes old files. Package replay defines the files and reads them.
 //
 // Every member runs the schedule, but only the leader saves snapshots. The time of the last success is replicated, so a
 // restart or leader change neither skips nor repeats a snapshot. If two members briefly both act as leader, the result
 // is one extra snapshot.
 //
-// A recovery or an offline restore begins a new lineage, whose first snapshot is due immediately. The snapshots of other
+// The log is read from the member's disk, and is never retained for the backup. A location that is slow or unreachable
+// therefore costs neither time nor memory, but leaves a gap once the entries are compacted. An extra snapshot ends the gap.
+//
+// A recovery or an offline restore begins a new lineage, whose first snapshot is due immediately. The files of other
 // lineages are listed but never deleted: they may belong to another cluster, or hold writes that a recovery has lost.
 package schedule

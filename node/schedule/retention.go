@@ -7,14 +7,19 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"slices"
 	"sort"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/node/backup"
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
+	"holdfast/node/replay"
 )
+
+// maxLogAge is how long log files are kept if snapshots are kept for longer. It bounds the time for a listing.
+const maxLogAge = 7 * 24 * time.Hour
 
 // retention returns the largest retention count of any member, because the members may share the location.
 func (s *Schedule) retention() int {
@@ -26,127 +31,224 @@ func (s *Schedule) retention() int {
 	return retain
 }
 
-// expendable returns the snapshots that precede the newest keep scheduled ones, except those that can undo a recent restore.
-// It modifies found, which must be sorted.
-func expendable(found []replica.SavedSnapshot, keep int) []replica.SavedSnapshot {
+// expendable returns the snapshots that precede the newest keep regular ones, except those that can undo a recent restore.
+// found must be sorted.
+func expendable(found []replay.Snapshot, keep int) []replay.Snapshot {
 	for ; len(found) > 0 && keep > 0; found = found[:len(found)-1] {
-		if !found[len(found)-1].BeforeRestore {
+		if found[len(found)-1].Kind == replay.Regular {
 			keep--
 		}
 	}
-	return slices.DeleteFunc(found, func(s replica.SavedSnapshot) bool { return s.BeforeRestore && time.Since(s.Time) < undoPeriod })
+	return slices.DeleteFunc(slices.Clone(found), func(s replay.Snapshot) bool {
+		return s.Kind == replay.BeforeRestore && time.Since(s.Time) < undoPeriod
+	})
 }
 
-// prune deletes the snapshots beyond the retention count. It ignores snapshots that follow newest, which may not have
-// been verified yet.
-func (s *Schedule) prune(ctx context.Context, newest replica.SavedSnapshot) (err error) {
-	retain := s.retention()
-	if retain >= health.RetainAll {
-		return nil
+// logStart returns the index of the oldest snapshot whose log files are kept, or 0 if there are no snapshots. The
+// number of later snapshots must confirm that one is too old, so that a wrong clock deletes nothing.
+func logStart(snapshots []replay.Snapshot, interval time.Duration, now time.Time) (start kernel.LogIndex) {
+	var age time.Duration // as implied by the later snapshots
+	for _, s := range slices.Backward(snapshots) {
+		if age > maxLogAge && now.Sub(s.Time) > maxLogAge {
+			break
+		}
+		start = s.Index
+		if s.Kind == replay.Regular && age <= maxLogAge {
+			age += interval
+		}
 	}
-	storage, err := s.cfg.Open(ctx, "")
+	return start
+}
+
+// file is a snapshot or a log file that may be deleted.
+type file struct {
+	name  string
+	bytes int64
+	// logEnd is the last index in a log file, or 0 for a snapshot.
+	logEnd kernel.LogIndex
+}
+
+func snapshotFiles(snapshots []replay.Snapshot) (files []file) {
+	for _, s := range snapshots {
+		files = append(files, file{name: s.Name(), bytes: s.Bytes})
+	}
+	return files
+}
+
+// logFiles returns the log files that end at or before an index, in the order in which to delete them. The files of the
+// oldest base come first. Among them the newest comes first, so that the remaining ones stay usable.
+func logFiles(l *replay.Lineage, upTo kernel.LogIndex) (files []file) {
+	bases := l.Snapshots
+	groupStart := 0
+	for _, f := range l.Logs {
+		if f.Last.Index > upTo {
+			break
+		}
+		for ; len(bases) > 0 && bases[0].Index < f.Last.Index; bases = bases[1:] {
+			slices.Reverse(files[groupStart:])
+			groupStart = len(files)
+		}
+		files = append(files, file{name: f.Name(), bytes: f.Bytes, logEnd: f.Last.Index})
+	}
+	slices.Reverse(files[groupStart:])
+	return files
+}
+
+func allLogFiles(l *replay.Lineage) []file { return logFiles(l, l.End().Index) }
+
+// prune deletes the snapshots beyond the retention count, and then the log files that no remaining snapshot needs. It ignores
+// snapshots that follow newest, which may not have been verified yet.
+func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest replay.Snapshot) error {
+	found, err := replay.ListLineage(ctx, storage, s.lineage())
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, storage.Close()) }()
-	found, err := s.findOwn(ctx, storage)
-	if err != nil {
-		return err
-	}
-	found = slices.DeleteFunc(found, func(saved replica.SavedSnapshot) bool { return saved.Compare(newest) > 0 })
 	var lastErr error
-	for _, saved := range expendable(found, retain) {
-		name := path.Base(saved.File)
+	remove := func(name string) (removed bool) {
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
+			return false
 		}
+		s.uploader.invalidate()
+		return true
+	}
+	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return saved.Compare(newest.Point) > 0 })
+	removed := map[replay.Snapshot]bool{}
+	for _, saved := range expendable(found.Snapshots, s.retention()) {
+		removed[saved] = remove(saved.Name())
+	}
+	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return removed[saved] })
+	for _, f := range logFiles(found, logStart(found.Snapshots, s.interval(), time.Now())) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		remove(f.name)
 	}
 	return lastErr
 }
 
-// evictForLog deletes old snapshots if that gives the log its reserve of disk space again.
+// evictForLog deletes old files if that gives the Raft log its reserve of disk space again.
 func (s *Schedule) evictForLog(ctx context.Context) {
 	enough := func(freed, _ int64) bool { return s.replica.Disk().Fits(s.cfg.Dir, -freed) == nil }
 	if enough(0, 0) {
 		return // for example, the snapshots are on another file system
 	}
-	select {
-	case s.saving <- struct{}{}: // the newest snapshot must have been verified
-		defer func() { <-s.saving }()
-	case <-ctx.Done():
-		return
+	if s.lock(ctx) == nil {
+		defer s.unlock()
+		s.evict(ctx, "the Raft log", s.evictable, enough)
 	}
-	s.evict(ctx, "the Raft log", enough)
 }
 
-// evictFor deletes old snapshots if that lets the output of write fit, and reports whether it deleted any.
+// evictFor deletes old files if that lets the snapshot that write produces fit, and reports whether it deleted any.
 func (s *Schedule) evictFor(ctx context.Context, write func(io.Writer) error) bool {
 	var size byteCounter // an estimate would not account for compression
 	if write(&size) != nil {
 		return false // the attempt was canceled
 	}
-	return s.evict(ctx, "a newer snapshot", func(freed, existing int64) bool {
+	return s.evict(ctx, "a newer snapshot", s.evictable, func(freed, existing int64) bool {
 		growth := int64(size) - freed
 		if growth <= 0 {
-			existing = freed // replacing snapshots cannot fill the disk, however many others there are
+			existing = freed // replacing files cannot fill the disk, however many others there are
 		}
 		return replica.HasFreeSpace(s.cfg.Dir, growth) &&
 			s.replica.Disk().FitsBackup(s.cfg.Dir, growth, func() int64 { return existing }) == nil
 	})
 }
 
-// A goal reports whether there would be enough disk space if freed of the existing bytes of snapshots were deleted.
-type goal func(freed, existing int64) bool
-
-// evict applies deleteOldest to a directory, unless the operator keeps all snapshots. It reports whether it deleted any.
-// The caller must hold the token of s.saving.
-func (s *Schedule) evict(ctx context.Context, purpose string, enough goal) (deleted bool) {
-	if s.cfg.Dir == "" || s.retention() >= health.RetainAll {
+// evictForUpload deletes log files from before the newest snapshot if that lets the entries after an index fit. It reports
+// whether it deleted any.
+func (s *Schedule) evictForUpload(ctx context.Context, after kernel.LogIndex) bool {
+	if s.lock(ctx) != nil {
 		return false
 	}
-	storage, err := s.cfg.Open(ctx, "")
-	if err == nil {
-		found, findErr := s.findOwn(ctx, storage)
-		err = deleteOldest(found, enough, func(file string) error {
-			if err := storage.Remove(ctx, path.Base(file)); err != nil {
+	defer s.unlock()
+	candidates := func(l *replay.Lineage) []file {
+		if len(l.Snapshots) == 0 {
+			return nil
+		}
+		return logFiles(l, l.Snapshots[len(l.Snapshots)-1].Index)
+	}
+	return s.evict(ctx, "newer log files", candidates, func(freed, _ int64) bool {
+		bytes, _ := s.replica.LogBytes(after)
+		return replica.HasFreeSpace(s.cfg.Dir, int64(bytes)-freed) && s.fitsLog(after, freed) == nil
+	})
+}
+
+// fitsLog returns an error that wraps replica.ErrNoSpace unless the entries after an index fit on the member's disk, once
+// freed bytes have been deleted. Unlike snapshots, log files never use the reserve, and leave space for an extra snapshot.
+func (s *Schedule) fitsLog(after kernel.LogIndex, freed int64) error {
+	bytes, _ := s.replica.LogBytes(after)
+	return s.replica.Disk().Fits(s.cfg.Dir, int64(bytes)+s.extraSnapshotBytes()-freed)
+}
+
+// evictable returns the files that may be deleted early, in that order. It omits the newest snapshot, because the next one
+// may fail, and all snapshots if the operator keeps all.
+func (s *Schedule) evictable(l *replay.Lineage) []file {
+	if s.retention() >= health.RetainAll {
+		return allLogFiles(l)
+	}
+	return append(allLogFiles(l), snapshotFiles(expendable(l.Snapshots, 1))...)
+}
+
+// A goal reports whether there would be enough disk space if freed of the existing bytes of backups were deleted.
+type goal func(freed, existing int64) bool
+
+// evict applies deleteOldest to a directory, and reports whether it deleted any file. The caller must hold the lock, so
+// that the newest snapshot has been verified.
+func (s *Schedule) evict(ctx context.Context, purpose string, candidates func(*replay.Lineage) []file, enough goal) (deleted bool) {
+	if s.cfg.Dir == "" {
+		return false
+	}
+	err := s.withStorage(ctx, func(storage backup.Storage) error {
+		found, err := replay.ListLineage(ctx, storage, s.lineage())
+		if err != nil {
+			return err
+		}
+		existing := totalBytes(snapshotFiles(found.Snapshots)) + totalBytes(allLogFiles(found))
+		return deleteOldest(candidates(found), existing, enough, func(f file) error {
+			if err := storage.Remove(ctx, f.name); err != nil {
 				return err
+			}
+			if f.logEnd == 0 {
+				s.cfg.Log.Infof("deleted snapshot %s to leave disk space for %s", s.path(f.name), purpose)
+			} else if !deleted {
+				s.cfg.Log.InfoRecurring("deleting log files in "+s.cfg.Location+" early", "the disk space is needed for "+purpose)
 			}
 			deleted = true
 			s.evicted.Store(new(time.Now()))
-			s.cfg.Log.Infof("deleted snapshot %s to leave disk space for %s", file, purpose)
+			s.evictedLog.Store(max(s.evictedLog.Load(), uint64(f.logEnd)))
+			s.uploader.invalidate()
 			return nil
 		})
-		err = errors.Join(findErr, err, storage.Close())
-	}
+	})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil {
 		s.cfg.Log.WarnRecurring("cannot free disk space in "+s.cfg.Location, err)
 	}
 	return deleted
 }
 
-// deleteOldest deletes as few snapshots as reach a goal, and none if the goal is out of reach. It never deletes the newest
-// snapshot, because the next one may fail. It modifies found, which must be sorted.
-func deleteOldest(found []replica.SavedSnapshot, enough goal, remove func(file string) error) (lastErr error) {
-	existing := totalBytes(found)
-	rest := expendable(found, 1)
-	if !enough(totalBytes(rest), existing) {
+// deleteOldest deletes as few of the candidates as reach a goal, in order, and none if the goal is out of reach.
+func deleteOldest(candidates []file, existing int64, enough goal, remove func(file) error) (lastErr error) {
+	available := totalBytes(candidates)
+	if !enough(available, existing) {
 		return nil
 	}
 	// Decide before deleting, because some file systems report the freed space only later.
-	count := sort.Search(len(rest), func(n int) bool { return enough(totalBytes(rest[:n]), existing) })
-	for missing := totalBytes(rest[:count]); 0 < missing && missing <= totalBytes(rest); rest = rest[1:] {
-		if err := remove(rest[0].File); err != nil {
+	count := sort.Search(len(candidates), func(n int) bool { return enough(totalBytes(candidates[:n]), existing) })
+	for missing := totalBytes(candidates[:count]); 0 < missing && missing <= available; candidates = candidates[1:] {
+		available -= candidates[0].bytes
+		if err := remove(candidates[0]); err != nil {
 			lastErr = err // continue, so that one undeletable file does not block the others
 			continue
 		}
-		missing -= rest[0].Bytes
+		missing -= candidates[0].bytes
 	}
 	return lastErr
 }
 
-func totalBytes(snapshots []replica.SavedSnapshot) (bytes int64) {
-	for _, saved := range snapshots {
-		bytes += saved.Bytes
+func totalBytes(files []file) (bytes int64) {
+	for _, f := range files {
+		bytes += f.bytes
 	}
 	return bytes
 }

@@ -3,15 +3,12 @@ package schedule
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +21,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
+	"holdfast/node/replay"
 )
 
 const (
@@ -41,13 +39,10 @@ const (
 	// undoPeriod is how long a snapshot that was saved before a restore is safe from deletion.
 	undoPeriod = 24 * time.Hour
 
-	// Suffix is the file name extension of snapshots.
-	Suffix = ".snap"
-	// TimeLayout is the format of the time in a file name.
-	TimeLayout = "20060102T150405.000Z"
-	// BeforeRestorePrefix replaces scheduledPrefix in the name of a snapshot that was saved before a restore.
-	BeforeRestorePrefix = "before-restore-"
-	scheduledPrefix     = "holdfast-"
+	// basePause is the minimum time between two extra bases, unless the interval is shorter.
+	basePause = 5 * time.Minute
+	// tickInterval is the time between two checks for work.
+	tickInterval = MinInterval / 4
 
 	// MaxListed is the maximum number of snapshots of one lineage that [Schedule.List] returns.
 	MaxListed = 500
@@ -55,25 +50,6 @@ const (
 
 // ErrNotSaved means that [Schedule.SaveNow] reached the cluster, but failed to store the snapshot.
 var ErrNotSaved = errors.New("cannot save a snapshot")
-
-// namePattern matches scheduled snapshot names, which contain the UTC time, the v3 revision, the log index and a
-// prefix of the cluster's lineage. Unlike the cluster ID, the lineage changes when a cluster is re-created, so a new
-// cluster never deletes its predecessor's snapshots.
-var namePattern = regexp.MustCompile(
-	`^(?:` + scheduledPrefix + `|` + BeforeRestorePrefix + `)(\d{8}T\d{6}\.\d{3}Z)-r(\d+)-i(\d+)-([0-9a-f]{8})\.snap$`)
-
-// PositionOf returns the position of a scheduled snapshot, given its name. It returns the zero value for other files.
-func PositionOf(name string) backup.Position {
-	match := namePattern.FindStringSubmatch(name)
-	if match == nil {
-		return backup.Position{}
-	}
-	index, _ := strconv.ParseUint(match[3], 10, 64) // an index that is out of range sorts last
-	return backup.Position{Lineage: match[4], Index: index}
-}
-
-// LineageName returns the abbreviation of a lineage in the names of snapshots.
-func LineageName(lineage kernel.Lineage) string { return hex.EncodeToString(lineage[:4]) }
 
 // Config configures a schedule. All fields are required.
 type Config struct {
@@ -87,24 +63,32 @@ type Config struct {
 	Interval time.Duration
 	// Retain is the number of snapshots to keep. 0 keeps all.
 	Retain int
-	Log    *logs.Logger
+	// LogInterval is the time between two uploads of the log, at least MinInterval. 0 turns them off.
+	LogInterval time.Duration
+	// Build identifies this program in the log files. The node sets it.
+	Build string
+	Log   *logs.Logger
 }
 
-// Schedule runs scheduled snapshots on one member. It is safe for concurrent use.
+// Schedule runs the backups of one member. It is safe for concurrent use.
 type Schedule struct {
 	cfg       Config
 	replica   *replica.Replica
+	uploader  *uploader
 	started   time.Time
 	notBefore time.Time // earliest time of the next attempt; used only by Run
-	// saving holds a token while a snapshot is saved, because a writer ID must not be used concurrently.
+	// saving is the lock. It is held while a snapshot is saved, because a writer ID must not be used concurrently.
 	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
-	// evicted is when evict last deleted a snapshot.
+	// evicted is when evict last deleted a file.
 	evicted atomic.Pointer[time.Time]
-	// savedWithoutAuth is set if authentication is disabled in the last snapshot that this member saved.
-	savedWithoutAuth atomic.Bool
-	authSaveFailed   time.Time // when saveIfAuthEnabled last failed; used only by Run
+	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
+	evictedLog atomic.Uint64
+
+	// These fields are used only by saveBaseIfNeeded.
+	baseNotBefore time.Time
+	baseLevel     int // the feature level for which the log has a base
 
 	mu   sync.Mutex
 	last *success // nil until this member has caught up
@@ -118,8 +102,19 @@ type success struct {
 
 // New returns a schedule. Run starts it.
 func New(cfg Config, r *replica.Replica) *Schedule {
-	return &Schedule{cfg: cfg, replica: r, started: time.Now(), saving: make(chan struct{}, 1)}
+	s := &Schedule{cfg: cfg, replica: r, started: time.Now(), saving: make(chan struct{}, 1)}
+	s.uploader = newUploader(s)
+	return s
 }
+
+func (s *Schedule) isLeader() bool {
+	status := s.replica.Status()
+	return status.Ready && status.LeaderID == status.ID
+}
+
+// LogStatus returns the status of the continuous backup, without contacting the location. ok is false unless this member is
+// the leader and uploads the log.
+func (s *Schedule) LogStatus() (_ LogStatus, ok bool) { return s.uploader.status() }
 
 // interval returns the longest interval of any member. A mistaken short one would soon replace all older snapshots.
 func (s *Schedule) interval() time.Duration {
@@ -156,7 +151,7 @@ func (s *Schedule) lastSuccess() success {
 	return *s.last
 }
 
-// Warnings returns warnings about overdue snapshots, failures to delete old snapshots, and snapshots that were deleted
+// Warnings returns warnings about overdue snapshots and uploads, failures to delete old files, and files that were deleted
 // early.
 func (s *Schedule) Warnings() (warnings []string) {
 	saveErr := s.saveErr.Load()
@@ -172,10 +167,10 @@ func (s *Schedule) Warnings() (warnings []string) {
 	}
 	if at := s.evicted.Load(); at != nil && time.Since(*at) < max(2*s.interval(), minEvictionWarning) {
 		warnings = append(warnings, fmt.Sprintf(
-			"old snapshots in %s were deleted early for lack of disk space; lower --snapshot-retain, or move --snapshot-location to a larger file system",
+			"old snapshots in %s, or their log files, were deleted early for lack of disk space; lower --snapshot-retain, or move --snapshot-location to a larger file system",
 			s.cfg.Location))
 	}
-	return warnings
+	return append(warnings, s.uploader.warnings()...)
 }
 
 // overdueReason explains why a snapshot is overdue, or returns "" if none is.
@@ -198,34 +193,56 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 	return ""
 }
 
-// Run saves snapshots as they become due while this member is the leader. On any member, it deletes old snapshots
-// when the log needs their disk space. It returns when ctx is done.
+// Run saves snapshots and uploads the log while this member is the leader. On any member, it deletes old files when the
+// Raft log needs their disk space. It returns when ctx is done.
 func (s *Schedule) Run(ctx context.Context) {
-	tick := time.NewTicker(MinInterval / 4)
+	if s.cfg.LogInterval > 0 {
+		go s.uploader.run(ctx)
+	}
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			s.saveIfAuthEnabled(ctx)
 			s.onTick(ctx)
+			s.saveBaseIfNeeded(ctx)
 		case <-s.replica.Disk().Short():
 			s.evictForLog(ctx)
 		}
 	}
 }
 
-// saveIfAuthEnabled saves an additional snapshot if authentication was enabled after this member's last one. The first
-// snapshot of a new cluster precedes its users, and a cluster that is restored from it would be open to every client.
-func (s *Schedule) saveIfAuthEnabled(ctx context.Context) {
-	if !s.savedWithoutAuth.Load() || !s.replica.Access().Enabled || time.Since(s.authSaveFailed) < maxRetryPause {
+// AwaitLastUpload waits a short time for the upload that a leader attempts once the context of Run is done.
+func (s *Schedule) AwaitLastUpload() {
+	if s.cfg.LogInterval > 0 {
+		s.uploader.await()
+	}
+}
+
+// saveBaseIfNeeded saves an extra snapshot if no base leads to the newest log files. It also does so when the feature level
+// has risen, so that recent states do not depend on how an earlier release applied its entries.
+func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
+	level := s.replica.ClusterFeatureLevel()
+	if _, uploading := s.LogStatus(); !uploading || s.baseLevel == 0 {
+		s.baseLevel = level
 		return
 	}
-	if _, err := s.SaveNow(ctx, false /* beforeRestore */); err != nil && ctx.Err() == nil {
-		s.authSaveFailed = time.Now()
-		s.cfg.Log.WarnRecurring("the latest snapshot has authentication disabled, and another will be attempted", err)
+	needed := s.uploader.needsBase() || level > s.baseLevel
+	if !needed || time.Now().Before(s.baseNotBefore) {
+		return
 	}
+	attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	pause := maxRetryPause
+	if _, err := s.save(attempt, s.replica.Status().Applied, replay.ExtraBase); err == nil {
+		s.baseLevel = level
+		pause = basePause
+	} else if ctx.Err() == nil {
+		s.cfg.Log.WarnRecurring("the snapshot that resumes the backup in "+s.cfg.Location+" failed and will be retried", err)
+	}
+	s.baseNotBefore = time.Now().Add(min(s.interval(), pause))
 }
 
 // onTick saves a snapshot if this member is the leader and one is due, and records the result for Warnings.
@@ -279,24 +296,25 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	}
 
 	began := time.Now()
-	saved, err := s.save(ctx, view.AppliedIndex, false /* beforeRestore */)
+	saved, err := s.save(ctx, view.AppliedIndex, replay.Regular)
 	if err != nil {
 		return err
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
 	s.postpone(s.interval() - time.Since(began))
-	if err := s.prune(ctx, saved); err != nil {
+	err = s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
+	if err == nil {
+		s.mu.Lock()
+		s.last = &success{recorded: saved.Time, at: began}
+		s.mu.Unlock()
+	}
+	// Pruning comes last, because deleting thousands of log files can take long.
+	if err := s.withStorage(ctx, func(storage backup.Storage) error { return s.prune(ctx, storage, saved) }); err != nil {
 		s.pruneErr.Store(&err)
 	} else {
 		s.pruneErr.Store(nil)
 	}
-	if err := s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last = &success{recorded: saved.Time, at: began}
-	return nil
+	return err
 }
 
 // SaveNow saves a snapshot with all acknowledged writes, even if this member is not the leader. It does not postpone
@@ -309,81 +327,118 @@ func (s *Schedule) SaveNow(ctx context.Context, beforeRestore bool) (replica.Sav
 	if err != nil {
 		return replica.SavedSnapshot{}, err
 	}
-	saved, err := s.save(ctx, view.AppliedIndex, beforeRestore)
+	kind := replay.Regular
+	if beforeRestore {
+		kind = replay.BeforeRestore
+	}
+	saved, err := s.save(ctx, view.AppliedIndex, kind)
 	if err != nil {
 		return replica.SavedSnapshot{}, fmt.Errorf("%w to %s: %w", ErrNotSaved, s.cfg.Location, err)
 	}
-	return saved, nil
+	return s.describe(saved), nil
+}
+
+// lock acquires s.saving, unless ctx is done first.
+func (s *Schedule) lock(ctx context.Context) error {
+	select {
+	case s.saving <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (s *Schedule) unlock() { <-s.saving }
+
+// withStorage opens the location for a function that creates no file.
+func (s *Schedule) withStorage(ctx context.Context, use func(backup.Storage) error) error {
+	storage, err := s.cfg.Open(ctx, "")
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(storage), storage.Close())
 }
 
 // save writes and verifies a snapshot that includes a log index.
-func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, beforeRestore bool) (saved replica.SavedSnapshot, err error) {
-	prefix := scheduledPrefix
-	if beforeRestore {
-		prefix = BeforeRestorePrefix
+func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.Kind) (saved replay.Snapshot, err error) {
+	if err := s.lock(ctx); err != nil {
+		return saved, err
 	}
-	select {
-	case s.saving <- struct{}{}:
-		defer func() { <-s.saving }()
-	case <-ctx.Done():
-		return saved, context.Cause(ctx)
-	}
+	defer s.unlock()
 	status := s.replica.Status()
 	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", status.ID))
 	if err != nil {
 		return saved, err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-
-	// The older snapshots may be needed now, so this one must not cause a shortage that deletes them, or take the space
-	// of the upload.
-	if disk := s.replica.Disk(); beforeRestore && s.cfg.Dir != "" && disk.Fits(s.cfg.Dir, 0) == nil {
-		if err := disk.Fits(s.cfg.Dir, 2*int64(s.replica.SnapshotBytes())); err != nil {
-			return saved, err
-		}
+	if err := s.fitsExtraSnapshot(kind); err != nil {
+		return saved, err
 	}
-	state, err := s.replica.ExportSnapshot(index)
+	// Index 0 would accept entries that are not committed.
+	state, err := s.replica.ExportSnapshot(max(index, 1))
 	if err != nil {
 		return saved, err
 	}
 	meta := archive.NewMeta(state.Snapshot, state.Term, status.ClusterID, time.Now())
-	revision := state.V3().Keys.Revision()
-	name := fmt.Sprintf("%s%s-r%d-i%d-%s%s", prefix, meta.Time.Format(TimeLayout), revision, meta.Index, s.lineage(), Suffix)
-	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
-	err = s.create(ctx, storage, name, write)
-	if errors.Is(err, replica.ErrNoSpace) && !beforeRestore && s.evictFor(ctx, write) {
-		err = s.createInDir(ctx, storage, name, write, 0 /* evictFor has accounted for the earlier snapshots */)
+	saved = replay.Snapshot{
+		Point:   replay.Point{Index: meta.Index, Revision: state.V3().Keys.Revision(), Time: meta.Time},
+		Kind:    kind,
+		Lineage: s.lineage(),
 	}
-	if err != nil {
+	name := saved.Name()
+	defer s.uploader.refresh() // also after an error, because the uploader may have listed a file that is removed again
+	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
+	if err := s.create(ctx, storage, saved, write); err != nil {
 		return saved, err
 	}
-	size, err := verify(ctx, storage, name)
-	if err != nil {
+	if saved.Bytes, err = verify(ctx, storage, name); err != nil {
 		return saved, errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
-	if !beforeRestore {
-		s.savedWithoutAuth.Store(!state.Snapshot.Access().Enabled)
-	}
-	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, revision, s.cfg.Location)
-	return s.describe(backup.File{Name: name, Size: size})
+	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, saved.Revision, s.cfg.Location)
+	return saved, nil
 }
 
-// create writes a file. The error wraps replica.ErrNoSpace if a directory has too little disk space.
-func (s *Schedule) create(ctx context.Context, storage backup.Storage, name string, write func(io.Writer) error) error {
+// extraSnapshotBytes returns the disk space for a snapshot, and for the upload of a restore that may follow.
+func (s *Schedule) extraSnapshotBytes() int64 { return 2 * int64(s.replica.SnapshotBytes()) }
+
+// fitsExtraSnapshot returns an error that wraps replica.ErrNoSpace if a snapshot that is not a regular one would cause a
+// shortage on the member's disk, which would delete the older snapshots.
+func (s *Schedule) fitsExtraSnapshot(kind replay.Kind) error {
+	disk := s.replica.Disk()
+	switch {
+	case kind == replay.Regular || s.cfg.Dir == "":
+		return nil
+	case kind == replay.BeforeRestore && disk.Fits(s.cfg.Dir, 0) != nil:
+		return nil // the disk is short already
+	}
+	return disk.Fits(s.cfg.Dir, s.extraSnapshotBytes())
+}
+
+// create writes a snapshot. The error wraps replica.ErrNoSpace if a directory has too little disk space, even after a
+// regular snapshot has displaced older files.
+func (s *Schedule) create(ctx context.Context, storage backup.Storage, snapshot replay.Snapshot, write func(io.Writer) error) error {
+	name := snapshot.Name()
 	if s.cfg.Dir == "" {
 		return storage.Create(ctx, name, write)
 	}
-	earlier, err := s.findOwn(ctx, storage)
+	found, err := replay.ListLineage(ctx, storage, s.lineage())
 	if err != nil {
 		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err) // which must not prevent a new one
+		found = &replay.Lineage{}
 	}
+	earlier := snapshotFiles(found.Snapshots)
 	if s.retention() >= health.RetainAll && len(earlier) > 0 {
-		likelyBytes := earlier[len(earlier)-1].Bytes
-		if err := s.replica.Disk().FitsPermanent(s.cfg.Dir, likelyBytes, totalBytes(earlier)); err != nil {
+		likelyBytes := earlier[len(earlier)-1].bytes
+		logBytes := totalBytes(allLogFiles(found)) // which count as free, because they can be evicted
+		if err := s.replica.Disk().FitsPermanent(s.cfg.Dir, likelyBytes-logBytes, totalBytes(earlier)+logBytes); err != nil {
 			return err
 		}
 	}
-	return s.createInDir(ctx, storage, name, write, totalBytes(earlier))
+	err = s.createInDir(ctx, storage, name, write, totalBytes(earlier))
+	if errors.Is(err, replica.ErrNoSpace) && snapshot.Kind == replay.Regular && s.evictFor(ctx, write) {
+		err = s.createInDir(ctx, storage, name, write, 0 /* evictFor has accounted for the earlier snapshots */)
+	}
+	return err
 }
 
 // createInDir writes a file within the disk space that a backup may use, given the size of the earlier ones.
@@ -392,10 +447,15 @@ func (s *Schedule) createInDir(ctx context.Context, storage backup.Storage, name
 	defer space.Release()
 	err := storage.Create(ctx, name, func(w io.Writer) error { return write(space.Writer(w)) })
 	if errors.Is(err, syscall.ENOSPC) {
-		return fmt.Errorf("%w: %w; delete files on that file system, such as the snapshots of other lineages (see holdfast snapshot list), or enlarge it",
-			replica.ErrNoSpace, err)
+		return noSpaceError(err)
 	}
 	return err
+}
+
+// noSpaceError wraps the error of a full file system in replica.ErrNoSpace.
+func noSpaceError(err error) error {
+	return fmt.Errorf("%w: %w; delete files on that file system, such as the snapshots of other lineages (see holdfast snapshot list), or enlarge it",
+		replica.ErrNoSpace, err)
 }
 
 // verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes.
@@ -409,67 +469,54 @@ func verify(ctx context.Context, storage backup.Storage, name string) (int64, er
 	return math.MaxInt64 - counter.N, errors.Join(err, f.Close())
 }
 
-func (s *Schedule) lineage() string { return LineageName(s.replica.Identity().Lineage) }
+func (s *Schedule) lineage() string { return replay.LineageName(s.replica.Identity().Lineage) }
 
-// describe parses the name of a snapshot, which avoids reading the file.
-func (s *Schedule) describe(f backup.File) (replica.SavedSnapshot, error) {
-	match := namePattern.FindStringSubmatch(f.Name)
-	if match == nil {
-		return replica.SavedSnapshot{}, fmt.Errorf("%s is not a scheduled snapshot", f.Name)
-	}
-	taken, timeErr := time.Parse(TimeLayout, match[1])
-	revision, revisionErr := strconv.ParseInt(match[2], 10, 64)
+// path returns the absolute path or the URL of a file.
+func (s *Schedule) path(name string) string {
+	return strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + name
+}
+
+func (s *Schedule) describe(saved replay.Snapshot) replica.SavedSnapshot {
 	return replica.SavedSnapshot{
-		File:          strings.TrimRight(cmp.Or(s.cfg.Dir, s.cfg.Location), "/") + "/" + f.Name,
+		File:          s.path(saved.Name()),
 		InBucket:      s.cfg.Dir == "",
-		Lineage:       match[4],
-		Time:          taken,
-		Index:         kernel.LogIndex(PositionOf(f.Name).Index),
-		Revision:      revision,
-		Bytes:         f.Size,
-		BeforeRestore: strings.HasPrefix(f.Name, BeforeRestorePrefix),
-	}, errors.Join(timeErr, revisionErr)
-}
-
-// find returns the snapshots that match a filter, oldest first within each lineage. It ignores all other files.
-func (s *Schedule) find(
-	ctx context.Context, storage backup.Storage, filter replica.SnapshotFilter,
-) (found []replica.SavedSnapshot, _ error) {
-	files, err := backup.FindAll(ctx, storage, Suffix, false /* recursive */)
-	if err != nil {
-		return nil, err
+		Lineage:       saved.Lineage,
+		Time:          saved.Time,
+		Index:         saved.Index,
+		Revision:      saved.Revision,
+		Bytes:         saved.Bytes,
+		BeforeRestore: saved.Kind == replay.BeforeRestore,
 	}
-	for _, f := range files {
-		if saved, err := s.describe(f); err == nil && filter.Matches(saved) {
-			found = append(found, saved)
-		}
-	}
-	slices.SortFunc(found, replica.SavedSnapshot.Compare)
-	return found, nil
 }
 
-// findOwn returns the snapshots of the current lineage, oldest first. No others are ever deleted.
-func (s *Schedule) findOwn(ctx context.Context, storage backup.Storage) ([]replica.SavedSnapshot, error) {
-	return s.find(ctx, storage, replica.SnapshotFilter{Lineages: []string{s.lineage()}, WithBeforeRestore: true})
+// Catalog lists the snapshots and log files of all lineages in the location.
+func (s *Schedule) Catalog(ctx context.Context) (replay.Catalog, error) {
+	return s.catalog(ctx, replay.List)
 }
 
-// List returns the newest MaxListed snapshots of each lineage that match a filter, in no particular order.
-func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) ([]replica.SavedSnapshot, error) {
-	storage, err := s.cfg.Open(ctx, "")
+func (s *Schedule) catalog(
+	ctx context.Context, list func(context.Context, backup.Storage) (replay.Catalog, error),
+) (catalog replay.Catalog, err error) {
+	err = s.withStorage(ctx, func(storage backup.Storage) (err error) {
+		catalog, err = list(ctx, storage)
+		return err
+	})
 	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // the first snapshot creates the directory
 	}
-	if err != nil {
-		return nil, err
-	}
-	found, err := s.find(ctx, storage, filter)
-	var listed []replica.SavedSnapshot
-	counts := map[string]int{}
-	for _, saved := range slices.Backward(found) {
-		counts[saved.Lineage]++
-		if counts[saved.Lineage] <= MaxListed {
-			listed = append(listed, saved)
+	return catalog, err
+}
+
+// List returns the newest MaxListed snapshots of each lineage that match a filter, in no particular order.
+func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) (listed []replica.SavedSnapshot, _ error) {
+	catalog, err := s.catalog(ctx, replay.ListSnapshots)
+	for _, lineage := range catalog {
+		limit := len(listed) + MaxListed
+		for _, snapshot := range slices.Backward(lineage.Snapshots) {
+			if saved := s.describe(snapshot); filter.Matches(saved) && len(listed) < limit {
+				listed = append(listed, saved)
+			}
 		}
 	}
-	return listed, errors.Join(err, storage.Close())
+	return listed, err
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -25,12 +24,6 @@ type SavedSnapshot struct {
 	Bytes    int64
 	// BeforeRestore marks a copy of the data that a restore was about to replace.
 	BeforeRestore bool
-}
-
-// Compare orders the snapshots of one lineage from the oldest to the newest. A time may be wrong, so it only orders copies of
-// the same state.
-func (s SavedSnapshot) Compare(other SavedSnapshot) int {
-	return cmp.Or(cmp.Compare(s.Index, other.Index), s.Time.Compare(other.Time), cmp.Compare(s.File, other.File))
 }
 
 // SnapshotFilter selects the snapshots up to a time and a v3 revision. A zero field sets no limit.

@@ -25,7 +25,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/archive"
-	"holdfast/node/schedule"
+	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -156,7 +156,7 @@ func (r *replacement) canRead(ctx context.Context, name string) bool {
 func (r *replacement) saveLocally(ctx context.Context) (string, error) {
 	stopProgress := showActivity(ctx, r.cmd, "Downloading the current data")
 	defer stopProgress()
-	name, err := filepath.Abs(schedule.BeforeRestorePrefix + time.Now().UTC().Format(schedule.TimeLayout) + schedule.Suffix)
+	name, err := filepath.Abs(string(replay.BeforeRestore) + "-" + time.Now().UTC().Format(replay.TimeLayout) + replay.SnapshotSuffix)
 	if err != nil {
 		return "", err
 	}

@@ -24,7 +24,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/backup"
-	"holdfast/node/schedule"
+	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -364,14 +364,17 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	var files []backup.File
 	storage, err := bucket.OpenLocation(ctx, args[0], "", bucket.Environment)
 	if err == nil {
-		files, err = backup.FindAll(ctx, storage, schedule.Suffix, false /* recursive */)
+		files, err = backup.FindAll(ctx, storage, replay.SnapshotSuffix, false /* recursive */)
 		err = errors.Join(err, storage.Close())
 	}
 	if err != nil {
 		return commandError("snapshot list", args[0], err, "check that the location exists and is readable")
 	}
 	slices.SortStableFunc(files, func(a, b backup.File) int { return a.Modified.Compare(b.Modified) })
-	backup.SortByPosition(files, func(f backup.File) backup.Position { return schedule.PositionOf(f.Name) })
+	backup.SortByPosition(files, func(f backup.File) backup.Position {
+		s, _ := replay.ParseSnapshot(f.Name) // other files have no position
+		return backup.Position{Lineage: s.Lineage, Index: uint64(s.Index)}
+	})
 	type entry struct {
 		File     string    `json:"file"`
 		Bytes    int64     `json:"bytes"`

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -73,23 +74,36 @@ func (p *optionParser) backupDirs() (dirs []string) {
 func scheduleFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("snapshot-location", "",
-			"`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
+			"`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots and the log (default: disabled)"),
 		b.text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
+		b.text("snapshot-log-interval", "10s", "`INTERVAL` between uploads of the log to --snapshot-location; 0 saves only snapshots"),
 		b.number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
 	}
+}
+
+// logInterval returns the value of --snapshot-log-interval.
+func (p *optionParser) logInterval() time.Duration {
+	const flag = "snapshot-log-interval"
+	d, err := cmdline.ParseDuration(p.cmd.String(flag), 0)
+	if err != nil || d != 0 && d < schedule.MinInterval {
+		p.fail(flag, fmt.Sprintf("must be a duration of at least %v", schedule.MinInterval), "use a value such as 10s, or 0 to save only snapshots")
+	}
+	return d
 }
 
 // scheduleOptions parses the flags for scheduled snapshots. Location is empty if they are disabled.
 func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 	const flag = "snapshot-location"
 	config := schedule.Config{
-		Location: p.optional(flag),
-		Interval: p.duration("snapshot-interval", schedule.MinInterval),
-		Retain:   int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
+		Location:    p.optional(flag),
+		Interval:    p.duration("snapshot-interval", schedule.MinInterval),
+		LogInterval: p.logInterval(),
+		Retain:      int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
 	}
 	if config.Location == "" {
-		for _, other := range []string{"snapshot-interval", "snapshot-retain"} {
-			if p.cmd.IsSet(other) {
+		for _, other := range []string{"snapshot-interval", "snapshot-log-interval", "snapshot-retain"} {
+			turnsOff := other == "snapshot-log-interval" && config.LogInterval == 0
+			if p.cmd.IsSet(other) && !turnsOff {
 				p.fail(other, "--snapshot-location is missing", "specify a directory or s3://bucket/path")
 			}
 		}

@@ -54,7 +54,7 @@ func TestDefaultIsSingleMemberOnLoopback(t *testing.T) {
 		LogFormat:           "text",
 		TLS:                 certs.Options{MinVersion: tls.VersionTLS12},
 		ExpiryWarning:       28 * 24 * time.Hour,
-		Schedule:            schedule.Config{Interval: time.Hour, Retain: 24},
+		Schedule:            schedule.Config{Interval: time.Hour, Retain: 24, LogInterval: 10 * time.Second},
 	}, optionsOf(t))
 }
 
@@ -89,7 +89,7 @@ func TestDaemonFlagsTakeEffect(t *testing.T) {
 			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 		},
 		ExpiryWarning:    time.Hour,
-		Schedule:         schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3},
+		Schedule:         schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3, LogInterval: 10 * time.Second},
 		CertificateUsers: true,
 		MaxClockOffset:   time.Minute,
 		SocketDir:        "/run/h",
