@@ -44,16 +44,16 @@ func expendable(found []replay.Snapshot, keep int) []replay.Snapshot {
 	})
 }
 
-// logStart returns the index of the oldest snapshot whose log files are kept, or 0 if there are no snapshots. The
-// number of later snapshots must confirm that one is too old, so that a wrong clock deletes nothing.
+// logStart returns the index of the oldest snapshot whose log files are kept, or 0 if there are no snapshots. That is the
+// newest one that has reached maxLogAge. The number of later snapshots must confirm its age, so that a wrong clock deletes nothing.
 func logStart(snapshots []replay.Snapshot, interval time.Duration, now time.Time) (start kernel.LogIndex) {
 	var age time.Duration // as implied by the later snapshots
 	for _, s := range slices.Backward(snapshots) {
-		if age > maxLogAge && now.Sub(s.Time) > maxLogAge {
+		start = s.Index
+		if age >= maxLogAge && now.Sub(s.Time) >= maxLogAge {
 			break
 		}
-		start = s.Index
-		if s.Kind == replay.Regular && age <= maxLogAge {
+		if s.Kind == replay.Regular && age < maxLogAge {
 			age += interval
 		}
 	}
@@ -184,10 +184,16 @@ func (s *Schedule) fitsLog(after kernel.LogIndex, freed int64) error {
 // evictable returns the files that may be deleted early, in that order. It omits the newest snapshot, because the next one
 // may fail, and all snapshots if the operator keeps all.
 func (s *Schedule) evictable(l *replay.Lineage) []file {
+	files := allLogFiles(l)
 	if s.retention() >= health.RetainAll {
-		return allLogFiles(l)
+		return files
 	}
-	return append(allLogFiles(l), snapshotFiles(expendable(l.Snapshots, 1))...)
+	for i, newest := range slices.Backward(l.Snapshots) {
+		if newest.Kind != replay.BeforeRestore {
+			return append(files, snapshotFiles(expendable(l.Snapshots[:i], 0))...)
+		}
+	}
+	return files
 }
 
 // A goal reports whether there would be enough disk space if freed of the existing bytes of backups were deleted.

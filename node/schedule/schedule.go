@@ -81,6 +81,8 @@ type Schedule struct {
 	saving chan struct{}
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
+	// baseErr is the error of an extra base, until any snapshot is saved.
+	baseErr atomic.Pointer[error]
 	// evicted is when evict last deleted a file.
 	evicted atomic.Pointer[time.Time]
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
@@ -240,6 +242,7 @@ func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
 		s.baseLevel = level
 		pause = basePause
 	} else if ctx.Err() == nil {
+		s.baseErr.Store(&err)
 		s.cfg.Log.WarnRecurring("the snapshot that resumes the backup in "+s.cfg.Location+" failed and will be retried", err)
 	}
 	s.baseNotBefore = time.Now().Add(min(s.interval(), pause))
@@ -394,6 +397,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 	if saved.Bytes, err = verify(ctx, storage, name); err != nil {
 		return saved, errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
+	s.baseErr.Store(nil)
 	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, saved.Revision, s.cfg.Location)
 	return saved, nil
 }

@@ -5,27 +5,67 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/internal/replica"
+	"holdfast/kernel"
+	"holdfast/node/replay"
 
 	"github.com/stretchr/testify/assert"
 )
 
-func TestCopiesBeforeRestoreExpireWithScheduledSnapshots(t *testing.T) {
-	old := time.Now().Add(-2 * undoPeriod)
-	for keep, want := range map[int]string{1: "abd", 2: "a", 3: ""} {
-		found := []replica.SavedSnapshot{
-			{File: "a", Time: old, BeforeRestore: true},
-			{File: "b", Time: old},
-			{File: "c", Time: time.Now(), BeforeRestore: true},
-			{File: "d", Time: old, BeforeRestore: true},
-			{File: "e", Time: old},
-			{File: "f", Time: old, BeforeRestore: true},
-		}
-		got := ""
+func snapshot(index kernel.LogIndex, kind replay.Kind, age time.Duration) replay.Snapshot {
+	return replay.Snapshot{Point: replay.Point{Index: index, Time: time.Now().Add(-age)}, Kind: kind}
+}
+
+func TestExtraSnapshotsExpireWithScheduledSnapshots(t *testing.T) {
+	const old = 2 * undoPeriod
+	found := []replay.Snapshot{
+		snapshot(1, replay.BeforeRestore, old),
+		snapshot(2, replay.Regular, old),
+		snapshot(3, replay.BeforeRestore, 0),
+		snapshot(4, replay.ExtraBase, 0),
+		snapshot(5, replay.Regular, old),
+		snapshot(6, replay.BeforeRestore, old),
+		snapshot(7, replay.ExtraBase, old),
+	}
+	for keep, want := range map[int][]kernel.LogIndex{1: {1, 2, 4}, 2: {1}, 3: nil} {
+		var got []kernel.LogIndex
 		for _, saved := range expendable(found, keep) {
-			got += saved.File
+			got = append(got, saved.Index)
 		}
 		assert.Equal(t, want, got, "keep %d", keep)
+	}
+}
+
+func TestLogIsKeptForOneWeek(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, tt := range map[string]struct {
+		spacing, interval, clockError time.Duration
+		want                          kernel.LogIndex
+	}{
+		"hourly":                  {spacing: time.Hour, interval: time.Hour, want: 1},
+		"daily":                   {spacing: day, interval: day, want: 13},
+		"monthly":                 {spacing: 30 * day, interval: 30 * day, want: 19},
+		"the clock is ahead":      {spacing: time.Hour, interval: time.Hour, clockError: 365 * day, want: 1},
+		"the interval was raised": {spacing: time.Hour, interval: day, want: 1},
+	} {
+		var found []replay.Snapshot
+		for i := 1; i <= 20; i++ {
+			found = append(found, snapshot(kernel.LogIndex(i), replay.Regular, time.Duration(20-i)*tt.spacing))
+		}
+		assert.Equal(t, tt.want, logStart(found, tt.interval, time.Now().Add(tt.clockError)), name)
+	}
+}
+
+func TestLogFilesAreDeletedWithoutOrphaningOthers(t *testing.T) {
+	l := &replay.Lineage{Snapshots: []replay.Snapshot{snapshot(10, replay.Regular, 0), snapshot(35, replay.Regular, 0)}}
+	for last := kernel.LogIndex(10); last <= 50; last += 10 {
+		l.Logs = append(l.Logs, replay.LogFile{First: last - 9, Last: replay.Point{Index: last}})
+	}
+	for upTo, want := range map[kernel.LogIndex][]kernel.LogIndex{0: nil, 10: {10}, 35: {10, 30, 20}, 50: {10, 30, 20, 50, 40}} {
+		var got []kernel.LogIndex
+		for _, f := range logFiles(l, upTo) {
+			got = append(got, f.logEnd)
+		}
+		assert.Equal(t, want, got, "up to %d", upTo)
 	}
 }
 
@@ -37,23 +77,20 @@ func TestSnapshotsAreDeletedEarlyOnlyIfThatHelps(t *testing.T) {
 	}{
 		"no shortage":              {missing: 0, want: ""},
 		"one is enough":            {missing: 10, want: "a"},
-		"all but the newest":       {missing: 30, want: "abc"},
+		"all":                      {missing: 30, want: "abc"},
 		"out of reach":             {missing: 31, want: ""},
 		"another file is enough":   {missing: 10, undeletable: "a", want: "b"},
 		"the others are too small": {missing: 30, undeletable: "a", want: ""},
 	} {
-		found := []replica.SavedSnapshot{{File: "undo", Bytes: 10, Time: time.Now(), BeforeRestore: true}}
-		for _, file := range []string{"a", "b", "c", "d"} {
-			found = append(found, replica.SavedSnapshot{File: file, Bytes: 10})
-		}
+		found := []file{{name: "a", bytes: 10}, {name: "b", bytes: 10}, {name: "c", bytes: 10}}
 		// The file system does not report the freed space immediately.
 		enough := func(freed, _ int64) bool { return freed >= tt.missing }
 		got := ""
-		err := deleteOldest(found, enough, func(file string) error {
-			if file == tt.undeletable {
+		err := deleteOldest(found, 50, enough, func(f file) error {
+			if f.name == tt.undeletable {
 				return fs.ErrPermission
 			}
-			got += file
+			got += f.name
 			return nil
 		})
 		assert.Equal(t, tt.want, got, name)

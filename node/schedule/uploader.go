@@ -141,20 +141,21 @@ func (u *uploader) attempt(ctx context.Context) {
 	if cfg.Dir != "" {
 		u.closeStorage()
 	}
+	baseless := err == nil && (len(u.ranges) == 0 || u.ranges[len(u.ranges)-1].Last.Index < u.end)
+	completeAt := u.completeAt
 	problem := "log upload to " + cfg.Location + " failed and will be retried"
 	if err != nil {
 		u.end = 0
 		cfg.Log.WarnRecurring(problem, err)
-	} else {
-		cfg.Log.Recovered(problem, "log uploads to "+cfg.Location+" are succeeding again")
+	} else if !baseless {
+		completeAt = began
+		cfg.Log.Recovered(problem, "the backup in "+cfg.Location+" is up to date again")
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.err = err
-	u.baseless = err == nil && (len(u.ranges) == 0 || u.ranges[len(u.ranges)-1].Last.Index < u.end)
-	if err == nil && !u.baseless {
-		u.completeAt = began
-	}
+	u.baseless = baseless
+	u.completeAt = completeAt
 }
 
 func (u *uploader) closeStorage() {
@@ -385,6 +386,9 @@ func (u *uploader) warnings() (warnings []string) {
 			reason = u.err.Error()
 		} else if u.baseless {
 			reason = "recent writes cannot be recovered until the next snapshot is saved"
+			if err := u.schedule.baseErr.Load(); err != nil {
+				reason += fmt.Sprintf(", and the last attempt failed: %v", *err)
+			}
 		}
 		warnings = append(warnings, fmt.Sprintf("the continuous backup to %s is behind: %.500s", cfg.Location, reason))
 	}
