@@ -225,7 +225,7 @@ func TestInvalidCommandEncodingsAreRejected(t *testing.T) {
 		{"version alone", entry(4), ErrMalformed},
 		{"version 0", entry(0, 0, 1, 0, 0, 0), ErrMalformed},
 		{"older version", entry(1, 0, 1, 0, 0, 0), ErrMalformed},
-		{"newer version", entry(5, 0), ErrNewerVersion},
+		{"newer version", entry(entryVersion+1, 0), ErrNewerVersion},
 		{"newer kind", entry(4, 2), ErrNewerVersion},
 		{"no session", entry(4, 0), ErrMalformed},
 		{"opening of term 0", entry(4, 1, 0, 0, 0), ErrMalformed},

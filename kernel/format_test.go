@@ -74,7 +74,7 @@ func formatCommand(t *testing.T) string {
 func formatBatch(t *testing.T) string {
 	b := batch(t, exampleSession, 1500, &KeyCommand{Op: OpSet, Path: "/a", Value: "x"}, &Expire{})
 	return example(t, b, []field{
-		{name: "version 4", bytes: "\x04"},
+		{name: "version 5", bytes: "\x05"},
 		{name: "kind 0, batch", bytes: "\x00"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
@@ -90,7 +90,7 @@ func formatBatch(t *testing.T) string {
 
 func formatOpening(t *testing.T) string {
 	return example(t, AppendOpening(nil, exampleSession, 1000), []field{
-		{name: "version 4", bytes: "\x04"},
+		{name: "version 5", bytes: "\x05"},
 		{name: "kind 1, opening", bytes: "\x01"},
 		{name: "session: term 3", bytes: "\x03"},
 		{name: "session: restore count 0", bytes: "\x00"},
@@ -171,11 +171,12 @@ func formatSnapshot(t *testing.T) string {
 	l.must(&PublishSettings{ID: exampleMember.ID, Capacity: Capacity{Memory: 2048, Disk: 4096}, QuotaBytes: 1024, HistoryEvents: 1})
 	l.must(set("/d/k", "v"))
 	records := []field{
-		{name: "record of 43 bytes: S, applied log index 4, store index 2", bytes: "\x2bS\x04\x02"},
+		{name: "record of 44 bytes: S, applied log index 4, store index 2", bytes: "\x2cS\x04\x02"},
 		{name: "history hash", bytes: string(binary.BigEndian.AppendUint64(nil, l.s.HistoryHash()))},
 		{name: "session: term 3, restore count 0", bytes: "\x03\x00"},
 		{name: "cluster time 300 ns, opened at 0", bytes: "\xac\x02\x00"},
 		{name: "wall clock there, 1,000 ns", bytes: "\xd0\x0f"},
+		{name: "wall clock in the last batch, 0 ms", bytes: "\x00"},
 		{name: "event history for 1 event", bytes: "\x01"},
 		{name: "last UID 1", bytes: "\x01"},
 		{name: "quota 1,024, no override, capacity 2,048", bytes: "\x80\x08\x00\x80\x10"},
@@ -185,9 +186,9 @@ func formatSnapshot(t *testing.T) string {
 		{name: "record of 29 bytes: M, id", bytes: "\x1dM\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{name: "UID 1, name n1", bytes: "\x01\x02n1"},
 		{name: "one peer URL, no client URLs", bytes: "\x01\x0dhttp://a:2380\x00"},
-		{name: "record of 21 bytes: C, id", bytes: "\x15C\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
+		{name: "record of 22 bytes: C, id", bytes: "\x16C\x8e\x9e\x05\xc5\x21\x64\x69\x4d"},
 		{name: "capacities 2,048 and 4,096, quota 1,024, 1 event", bytes: "\x80\x10\x80\x20\x80\x08\x01"},
-		{name: "default retention, no removal, no schedule", bytes: "\x00\x00\x00\x00\x00"},
+		{name: "default retention, no removal, no schedule", bytes: "\x00\x00\x00\x00\x00\x00"},
 		{name: "record of 8 bytes: N, directory, /d, no value, created 2, modified 2", bytes: "\x08N\x01\x02/d\x00\x02\x02"},
 		{name: "record of 11 bytes: N, no flags, /d/k, value v, created 2, modified 2", bytes: "\x0bN\x00\x04/d/k\x01v\x02\x02"},
 		{name: "record of 18 bytes: E, set, a node, index 2", bytes: "\x12E\x01\x01\x02"},
@@ -203,7 +204,7 @@ func formatSnapshot(t *testing.T) string {
 	sum := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return example(t, snapshotBytes(t, l.s), append([]field{
 		{name: "magic", bytes: "HOLDFAST"},
-		{name: "version 5", bytes: "\x05"},
+		{name: "version 6", bytes: "\x06"},
 		{name: fmt.Sprintf("block of %d bytes", len(body)), bytes: string(binary.BigEndian.AppendUint32(nil, uint32(len(body))))},
 		{name: "CRC-32C of them", bytes: string(binary.BigEndian.AppendUint32(nil, sum))},
 	}, records...))
