@@ -50,6 +50,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	swapped := s.swapped
 	if e.kind == kindSession {
 		s.clock.open(e.session, e.wall)
+		s.unixMilli = e.wall / 1e6
 	} else {
 		s.clock.advance(e.session, e.elapsed)
 		s.clock.alignWall(e.session, e.unixMilli)

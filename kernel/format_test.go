@@ -176,7 +176,7 @@ func formatSnapshot(t *testing.T) string {
 		{name: "session: term 3, restore count 0", bytes: "\x03\x00"},
 		{name: "cluster time 300 ns, opened at 0", bytes: "\xac\x02\x00"},
 		{name: "wall clock there, 1,000 ns", bytes: "\xd0\x0f"},
-		{name: "wall clock in the last batch, 0 ms", bytes: "\x00"},
+		{name: "wall clock in the last entry, 0 ms", bytes: "\x00"},
 		{name: "event history for 1 event", bytes: "\x01"},
 		{name: "last UID 1", bytes: "\x01"},
 		{name: "quota 1,024, no override, capacity 2,048", bytes: "\x80\x08\x00\x80\x10"},

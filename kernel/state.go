@@ -74,8 +74,8 @@ func (s *State) ClockSession() ClockSession { return s.clock.session }
 // Now returns the cluster time as of the last entry.
 func (s *State) Now() clustertime.Time { return s.clock.now }
 
-// UnixMilli returns the leader's wall clock in the last batch of commands, in Unix milliseconds, or 0 before the first one.
-// The v3 revisions of that batch are stamped with it.
+// UnixMilli returns the leader's wall clock in the last entry, in Unix milliseconds, or 0 before the first one.
+// The v3 revisions of that entry are stamped with it.
 func (s *State) UnixMilli() int64 { return s.unixMilli }
 
 // HistoryHash returns a running hash of all applied entries, their log indices and their results. Members that have

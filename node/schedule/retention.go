@@ -96,6 +96,14 @@ func logFiles(l *replay.Lineage, upTo kernel.LogIndex) (files []file) {
 
 func allLogFiles(l *replay.Lineage) []file { return logFiles(l, l.End().Index) }
 
+// olderLogFiles returns the log files that precede the newest snapshot.
+func olderLogFiles(l *replay.Lineage) []file {
+	if len(l.Snapshots) == 0 {
+		return nil
+	}
+	return logFiles(l, l.Snapshots[len(l.Snapshots)-1].Index)
+}
+
 // prune deletes the snapshots beyond the retention count, and then the log files that no remaining snapshot needs. It ignores
 // snapshots that follow newest, which may not have been verified yet.
 func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest replay.Snapshot) error {
@@ -103,13 +111,13 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest rep
 	if err != nil {
 		return err
 	}
+	defer s.uploader.invalidate()
 	var lastErr error
 	remove := func(name string) (removed bool) {
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
 			return false
 		}
-		s.uploader.invalidate()
 		return true
 	}
 	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return saved.Compare(newest.Point) > 0 })
@@ -140,12 +148,19 @@ func (s *Schedule) evictForLog(ctx context.Context) {
 }
 
 // evictFor deletes old files if that lets the snapshot that write produces fit, and reports whether it deleted any.
-func (s *Schedule) evictFor(ctx context.Context, write func(io.Writer) error) bool {
+func (s *Schedule) evictFor(ctx context.Context, kind replay.Kind, write func(io.Writer) error) bool {
+	candidates := s.evictable
+	switch kind {
+	case replay.BeforeRestore:
+		return false // the older files may be needed now
+	case replay.ExtraBase:
+		candidates = olderLogFiles
+	}
 	var size byteCounter // an estimate would not account for compression
 	if write(&size) != nil {
 		return false // the attempt was canceled
 	}
-	return s.evict(ctx, "a newer snapshot", s.evictable, func(freed, existing int64) bool {
+	return s.evict(ctx, "a newer snapshot", candidates, func(freed, existing int64) bool {
 		growth := int64(size) - freed
 		if growth <= 0 {
 			existing = freed // replacing files cannot fill the disk, however many others there are
@@ -162,13 +177,7 @@ func (s *Schedule) evictForUpload(ctx context.Context, after kernel.LogIndex) bo
 		return false
 	}
 	defer s.unlock()
-	candidates := func(l *replay.Lineage) []file {
-		if len(l.Snapshots) == 0 {
-			return nil
-		}
-		return logFiles(l, l.Snapshots[len(l.Snapshots)-1].Index)
-	}
-	return s.evict(ctx, "newer log files", candidates, func(freed, _ int64) bool {
+	return s.evict(ctx, "newer log files", olderLogFiles, func(freed, _ int64) bool {
 		bytes, _ := s.replica.LogBytes(after)
 		return replica.HasFreeSpace(s.cfg.Dir, int64(bytes)-freed) && s.fitsLog(after, freed) == nil
 	})

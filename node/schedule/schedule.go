@@ -418,8 +418,7 @@ func (s *Schedule) fitsExtraSnapshot(kind replay.Kind) error {
 	return disk.Fits(s.cfg.Dir, s.extraSnapshotBytes())
 }
 
-// create writes a snapshot. The error wraps replica.ErrNoSpace if a directory has too little disk space, even after a
-// regular snapshot has displaced older files.
+// create writes a snapshot. The error wraps replica.ErrNoSpace if a directory has too little disk space, even after evictFor.
 func (s *Schedule) create(ctx context.Context, storage backup.Storage, snapshot replay.Snapshot, write func(io.Writer) error) error {
 	name := snapshot.Name()
 	if s.cfg.Dir == "" {
@@ -439,7 +438,7 @@ func (s *Schedule) create(ctx context.Context, storage backup.Storage, snapshot 
 		}
 	}
 	err = s.createInDir(ctx, storage, name, write, totalBytes(earlier))
-	if errors.Is(err, replica.ErrNoSpace) && snapshot.Kind == replay.Regular && s.evictFor(ctx, write) {
+	if errors.Is(err, replica.ErrNoSpace) && s.evictFor(ctx, snapshot.Kind, write) {
 		err = s.createInDir(ctx, storage, name, write, 0 /* evictFor has accounted for the earlier snapshots */)
 	}
 	return err

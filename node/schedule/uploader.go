@@ -47,9 +47,10 @@ type uploader struct {
 	done     chan struct{}
 
 	// These fields are used only by run.
-	storage  backup.Storage  // nil if it is closed
-	end      kernel.LogIndex // the index after which the next file begins, or 0 if the location must be listed
-	lastFile string          // the file that was uploaded or listed last, if any
+	storage   backup.Storage  // nil if it is closed
+	end       kernel.LogIndex // the index after which the next file begins, or 0 if the location must be listed
+	attempted kernel.LogIndex // the applied index before the last attempt
+	lastFile  string          // the file that was uploaded or listed last, if any
 
 	// The remaining fields are written by run, except for changes.
 	mu sync.Mutex
@@ -124,10 +125,11 @@ func (u *uploader) reset(leaderSince time.Time) {
 	u.err = nil
 }
 
-// isBacklogLarge reports whether entries could be compacted before the next interval.
+// isBacklogLarge reports whether the log has grown so much since the last attempt that entries could be compacted before
+// the next interval.
 func (u *uploader) isBacklogLarge() bool {
-	waiting, retained := u.schedule.replica.LogBytes(u.end)
-	return u.end != 0 && waiting >= retained/earlyUploadDivisor
+	waiting, retained := u.schedule.replica.LogBytes(u.attempted)
+	return waiting >= retained/earlyUploadDivisor
 }
 
 // attempt uploads the entries that the location is missing, and records the result.
@@ -136,6 +138,7 @@ func (u *uploader) attempt(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	began := time.Now()
+	u.attempted = u.schedule.replica.Status().Applied
 	err := u.catchUp(ctx)
 	// Opening a bucket costs requests for credentials. An open directory could not be unmounted or replaced.
 	if cfg.Dir != "" {
