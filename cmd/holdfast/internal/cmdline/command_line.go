@@ -296,7 +296,8 @@ func (l *Line) Check() error {
 	if category == CategoryLocal || category == CategoryServer {
 		return RejectFlags(cmd, "endpoints", "timeout", "api")
 	}
-	if category == CategoryBackup { // --api must not appear to limit these commands to one key space
+	isTableBackup := category == CategoryCompatibility && (l.path[0] == "backup" || l.path[0] == "restore")
+	if category == CategoryBackup || isTableBackup { // --api must not appear to limit these commands to one key space
 		return RejectFlags(cmd, "api")
 	}
 	return nil

@@ -36,8 +36,9 @@ const listTimeout = 5 * time.Minute
 
 func backupCommand() *cli.Command {
 	return &cli.Command{
-		Name: "backup", Category: cmdline.CategoryBackup,
-		Usage: "back up and restore individual tables (top-level prefixes)",
+		Name: "backup", Category: cmdline.CategoryCompatibility,
+		Usage:       "back up and restore Antfly's tables (top-level prefixes)",
+		Description: `To back up the entire store, use "holdfast snapshot".`,
 		Commands: []*cli.Command{{
 			Name: "create", Usage: "back up all or selected tables", Action: backupCreate,
 			Description: "The first endpoint that responds writes the backup, so a file:// location refers to that\n" +
