@@ -106,20 +106,26 @@ func (q *historyQuery) page(keys *mvcc.Store, after int64) History {
 			page.More = true
 			break
 		}
-		first := events[0].KV
-		revision := Revision{
-			Revision: first.Mod,
-			Time:     timeOf(first.Stamp),
-			Author:   authorOf(first.Stamp, q.isRoot),
-			Prefix:   []byte(changes.CommonPrefix(first.Key, events[len(events)-1].KV.Key)),
-			List:     changes.NewList(),
-		}
-		for _, e := range events {
-			q.list(&revision.List, e)
-		}
-		page.Revisions = append(page.Revisions, revision)
+		page.Revisions = append(page.Revisions, q.describe(events))
 	}
 	return page
+}
+
+// describe sorts the events of one revision by key, and describes them.
+func (q *historyQuery) describe(events []mvcc.Event) Revision {
+	slices.SortFunc(events, func(a, b mvcc.Event) int { return strings.Compare(a.KV.Key, b.KV.Key) })
+	first := events[0].KV
+	revision := Revision{
+		Revision: first.Mod,
+		Time:     timeOf(first.Stamp),
+		Author:   authorOf(first.Stamp, q.isRoot),
+		Prefix:   []byte(changes.CommonPrefix(first.Key, events[len(events)-1].KV.Key)),
+		List:     changes.NewList(),
+	}
+	for _, e := range events {
+		q.list(&revision.List, e)
+	}
+	return revision
 }
 
 // list adds an event to a list.
@@ -135,17 +141,13 @@ func (q *historyQuery) list(list *changes.List, e mvcc.Event) {
 	}
 }
 
-// groupByRevision returns the events of each revision, sorted by key. Each slice is valid only until the next one.
+// groupByRevision returns the events of each revision. Each slice is valid only until the next one.
 func groupByRevision(events iter.Seq[mvcc.Event]) iter.Seq[[]mvcc.Event] {
 	return func(yield func([]mvcc.Event) bool) {
 		var group []mvcc.Event
-		flush := func() bool {
-			slices.SortFunc(group, func(a, b mvcc.Event) int { return strings.Compare(a.KV.Key, b.KV.Key) })
-			return yield(group)
-		}
 		for e := range events {
 			if len(group) > 0 && e.KV.Mod != group[0].KV.Mod {
-				if !flush() {
+				if !yield(group) {
 					return
 				}
 				group = group[:0]
@@ -153,7 +155,7 @@ func groupByRevision(events iter.Seq[mvcc.Event]) iter.Seq[[]mvcc.Event] {
 			group = append(group, e)
 		}
 		if len(group) > 0 {
-			flush()
+			yield(group)
 		}
 	}
 }
