@@ -35,8 +35,8 @@ func historyCommand() *cli.Command {
 		Category:  cmdline.CategoryKeys,
 		Usage:     "show who changed a key or a prefix, when and how",
 		ArgsUsage: "[KEY]",
-		Action:    withClient(history),
-		Flags: append(selectionFlags("show", &cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true}),
+		Action:    bySource(withClient(history), historyFromBackup),
+		Flags: slices.Concat(selectionFlags("show", &cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true}), []cli.Flag{
 			&cmdline.NumberFlag{
 				Name:   "limit",
 				Config: cmdline.ParseNumber,
@@ -46,9 +46,13 @@ func historyCommand() *cli.Command {
 			},
 			&cli.BoolFlag{Name: "keys-only", Usage: "omit the differences", Local: true},
 			revealFlag(),
-		),
+		}, locationFlags()),
 		Description: "The newest change comes first. Without KEY, the changes of all keys are shown.\n" +
-			"To undo the listed changes, run \"holdfast revert\" with the same selection.\n\n" + momentHelp + "\n\n" + patternHelp,
+			"To undo the listed changes, run \"holdfast revert\" with the same selection.\n\n" +
+			"With --from, the changes come from the log in a cluster's --snapshot-location, which includes\n" +
+			"those that are compacted. No cluster is needed, and --since shortens the search. To recover keys,\n" +
+			"run \"holdfast snapshot save --from\" for the revision before a change, and import the result.\n\n" +
+			momentHelp + "\n\n" + patternHelp,
 	}
 }
 
@@ -70,17 +74,9 @@ func revealFlag() cli.Flag {
 
 // history implements "holdfast history".
 func history(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	if _, err := program.Arguments(cmd, 0, 1); err != nil {
-		return err
-	}
-	query, err := changesQuery(cmd, "since")
+	query, limit, err := historyQuery(cmd)
 	if err != nil {
 		return err
-	}
-
-	limit := int64Flag(cmd, "limit")
-	if limit == 0 || ((cmd.IsSet("since") || cmd.IsSet("revision")) && !cmd.IsSet("limit")) {
-		limit = math.MaxInt64
 	}
 	found, err := readHistory(ctx, c, query, limit)
 	if err != nil {
@@ -88,6 +84,22 @@ func history(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	return printTextOrJSON(cmd, found, describeHistory(cmd, found, query.Has("key")))
 }
+
+// historyQuery returns the selection of "holdfast history", and the number of revisions to show: math.MaxInt64 for all.
+func historyQuery(cmd *cli.Command) (query url.Values, limit int64, err error) {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return nil, 0, err
+	}
+	limit = int64Flag(cmd, "limit")
+	if limit == 0 || (hasStart(cmd) && !cmd.IsSet("limit")) {
+		limit = math.MaxInt64
+	}
+	query, err = changesQuery(cmd, "since")
+	return query, limit, err
+}
+
+// hasStart reports whether a history command specifies how far back to search.
+func hasStart(cmd *cli.Command) bool { return cmd.IsSet("since") || cmd.IsSet("revision") }
 
 // changesQuery returns the parameters that history and revert share. momentFlag is the name of the command's WHEN flag.
 func changesQuery(cmd *cli.Command, momentFlag string) (url.Values, error) {
@@ -156,35 +168,52 @@ func decodeResponse[T any](response client.Response, err error) (body T, _ error
 func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 	var text strings.Builder
 	for i, r := range h.Revisions {
-		when := "unknown time"
-		if !r.Time.IsZero() {
-			when = r.Time.Local().Format(time.DateTime)
-		}
-		fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
-		if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {
-			fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s; --json lists more)\n", omitted, r.Prefix, describeCounts(r.Counts))
-		}
-		isRevertible := func(c changes.Change) bool { return c.Action == repair.Delete && c.Lease == 0 }
-		if r.Counts[repair.Delete] > 1 && r.Revision > h.Compacted && slices.ContainsFunc(r.Changes, isRevertible) {
+		text.WriteString(describeRevision(r, oneKey))
+		if isBulkDeletion(r) && r.Revision > h.Compacted {
 			fmt.Fprintf(&text, "  To undo this: %v\n", revertLine(cmd).add("revision", r.Revision).copy("action"))
 		}
 		text.WriteString(namespaceHint(cmd, r, h.Revisions[i+1:]))
 		text.WriteByte('\n')
 	}
 
-	switch {
-	case len(h.Revisions) == 0 && oneKey:
-		text.WriteString("No changes found. To include the keys that start with this text, add --prefix.\n")
-	case len(h.Revisions) == 0:
-		text.WriteString("No changes found.\n")
-	}
-	switch {
-	case h.More:
-		text.WriteString("Older changes exist; select them with --since, --action, --author or --limit.\n")
-	case h.Compacted > 1:
+	text.WriteString(describeOmitted(len(h.Revisions) == 0, oneKey, h.More))
+	if !h.More && h.Compacted > 1 {
 		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the versions that were current then.\n", h.Compacted)
 	}
 	return strings.TrimRight(text.String(), "\n") + "\n"
+}
+
+// describeRevision formats one revision of the history.
+func describeRevision(r inspect.Revision, oneKey bool) string {
+	var text strings.Builder
+	when := "unknown time"
+	if !r.Time.IsZero() {
+		when = r.Time.Local().Format(time.DateTime)
+	}
+	fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
+	if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {
+		fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s; --json lists more)\n", omitted, r.Prefix, describeCounts(r.Counts))
+	}
+	return text.String()
+}
+
+// isBulkDeletion reports whether a revision deleted several keys, not all of which had a lease.
+func isBulkDeletion(r inspect.Revision) bool {
+	isRevertible := func(c changes.Change) bool { return c.Action == repair.Delete && c.Lease == 0 }
+	return r.Counts[repair.Delete] > 1 && slices.ContainsFunc(r.Changes, isRevertible)
+}
+
+// describeOmitted returns the line that follows a history that is empty or has reached its limit, and otherwise "".
+func describeOmitted(isEmpty, oneKey, more bool) string {
+	switch {
+	case isEmpty && oneKey:
+		return "No changes found. To include the keys that start with this text, add --prefix.\n"
+	case isEmpty:
+		return "No changes found.\n"
+	case more:
+		return "Older changes exist; select them with --since, --action, --author or --limit.\n"
+	}
+	return ""
 }
 
 // printChanges prints up to limit changes with their differences, and returns the number of the others. Unless

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -28,18 +29,47 @@ func setMoment(cmd *cli.Command, query url.Values, flag string) error {
 	if !cmd.IsSet(flag) {
 		return nil
 	}
-	moment, err := parseMoment(cmd.String(flag), time.Now())
+	moment, err := readMoment(cmd, flag)
+	query.Set(flag, moment)
+	return err
+}
+
+// targetFlag returns a WHEN flag as a point in a backup, or the zero Target if the flag is not set.
+func targetFlag(cmd *cli.Command, flag string) (replay.Target, error) {
+	if !cmd.IsSet(flag) {
+		return replay.Target{}, nil
+	}
+	moment, err := readMoment(cmd, flag)
 	if err != nil {
-		return program.Usage(cmd, "--%s %q %v", flag, cmd.String(flag), err)
+		return replay.Target{}, err
+	}
+	if revision, err := strconv.ParseInt(moment, 10, 64); err == nil {
+		return replay.Target{Revision: revision}, nil
+	}
+	if ago, err := time.ParseDuration(moment); err == nil {
+		return replay.Target{Time: time.Now().Add(-ago)}, nil
+	}
+	at, _ := parseZoned(moment)
+	if at.Unix() <= 0 { // the zero time would select the end
+		return replay.Target{}, program.Usage(cmd, "--%s %q must be later than the start of 1970", flag, cmd.String(flag))
+	}
+	return replay.Target{Time: at}, nil
+}
+
+// readMoment returns a WHEN flag in the API's format.
+func readMoment(cmd *cli.Command, flag string) (string, error) {
+	text := cmd.String(flag)
+	moment, err := parseMoment(text, time.Now())
+	if err != nil {
+		return "", program.Usage(cmd, "--%s %q %v", flag, text, err)
 	}
 	// Go silently uses UTC if it cannot load TZ, as for the POSIX form "JST-9".
 	zone := os.Getenv("TZ")
 	unknownZone := time.Local.String() == "UTC" && !slices.Contains([]string{"", "UTC", "UTC0", ":UTC", "GMT0"}, zone)
-	if unknownZone && moment != cmd.String(flag) {
-		return program.Usage(cmd, "TZ=%s is not a known time zone, such as Asia/Tokyo; unset it, or specify a duration", zone)
+	if _, hasZone := parseZoned(text); unknownZone && !hasZone && moment != text {
+		return "", program.Usage(cmd, "TZ=%s is not a known time zone, such as Asia/Tokyo; unset it, or specify a duration", zone)
 	}
-	query.Set(flag, moment)
-	return nil
+	return moment, nil
 }
 
 // parseMoment converts the value of a WHEN flag to the API's format. A time of day stands for its last occurrence. The
@@ -51,7 +81,7 @@ func parseMoment(text string, now time.Time) (string, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
 		return text, nil
 	}
-	if at, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err == nil {
+	if at, ok := parseZoned(text); ok {
 		return at.Format(time.RFC3339Nano), nil
 	}
 
@@ -81,9 +111,19 @@ func parseMoment(text string, now time.Time) (string, error) {
 	return times[0].Format(time.RFC3339Nano), nil
 }
 
+// parseZoned parses a time with a time zone, as in listings and in the names of a backup's files.
+func parseZoned(text string) (time.Time, bool) {
+	return parseTime(text, time.RFC3339, replay.TimeLayout)
+}
+
 // parseReading parses a date and a time without a time zone, as if they were in UTC.
 func parseReading(text string) (time.Time, bool) {
-	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+	return parseTime(text, "2006-01-02T15:04:05", "2006-01-02T15:04")
+}
+
+// parseTime parses a time with one of the layouts. A space may replace the T.
+func parseTime(text string, layouts ...string) (time.Time, bool) {
+	for _, layout := range layouts {
 		if reading, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
 			return reading, true
 		}

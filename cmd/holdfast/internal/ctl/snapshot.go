@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/internal/program"
@@ -35,20 +34,26 @@ func snapshotCommand() *cli.Command {
 		Usage: "back up and restore the entire store",
 		Commands: []*cli.Command{
 			{
-				Name: "save", Usage: "save a snapshot of the store",
+				Name: "save", Usage: "save a snapshot of the store, or of any moment in its backup",
 				ArgsUsage: "FILE",
 				Description: "The snapshot contains all keys and values, and is readable only by its owner. An existing\n" +
 					"FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
 					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
-					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.",
-				Flags: []cli.Flag{
+					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.\n\n" +
+					"With --from, the snapshot is rebuilt from the files in a cluster's --snapshot-location, and no\n" +
+					"cluster is needed. Use it with \"holdfast snapshot restore\" or \"holdfast import\". It is never later\n" +
+					"than --at, but can have an earlier revision, because concurrent writes are not separated.\n" +
+					"\"holdfast snapshot list LOCATION\" shows what can be recovered.\n\n" +
+					momentHelp + " It may also be a time from a listing, or a log index such as i1500.",
+				Flags: append(locationFlags(),
+					&cli.StringFlag{Name: "at", Usage: "with --from, rebuild the store as of `WHEN` (default: the end of the backup)", Local: true},
 					&cli.BoolFlag{
 						Name:  "stale",
 						Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log",
 						Local: true,
 					},
-				},
-				Action: snapshotSave,
+				),
+				Action: bySource(snapshotSave, snapshotRebuild),
 			},
 			{
 				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",
@@ -285,6 +290,8 @@ func snapshotListCommand() *cli.Command {
 		Name: "list", Usage: "list the scheduled snapshots, or the snapshots in a directory or bucket", ArgsUsage: "[LOCATION]",
 		Description: "Without LOCATION, this lists the scheduled snapshots of all members, and requires the root role.\n" +
 			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.\n\n" +
+			"The list ends with the ranges that \"holdfast snapshot save --from\" can recover. It is based on the\n" +
+			"names of the files, and does not verify them. In a gap, the log was off, has expired or is missing.\n\n" +
 			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +
 			"cluster. Such snapshots are never deleted automatically.",
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -355,20 +362,15 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
+	location, err := openLocation(ctx, cmd, args[0])
+	if err != nil {
 		return err
 	}
-	if _, err := bucket.ParseLocation(args[0]); err != nil {
-		return program.Usage(cmd, "%v", err)
-	}
-	var files []backup.File
-	storage, err := bucket.OpenLocation(ctx, args[0], "", bucket.Environment)
-	if err == nil {
-		files, err = backup.FindAll(ctx, storage, replay.SnapshotSuffix, false /* recursive */)
-		err = errors.Join(err, storage.Close())
-	}
+	defer location.storage.Close()
+	// Unlike the catalog, this includes the snapshots that were saved by hand.
+	files, err := backup.FindAll(ctx, location.storage, replay.SnapshotSuffix, false /* recursive */)
 	if err != nil {
-		return commandError("snapshot list", args[0], err, "check that the location exists and is readable")
+		return location.explain(err)
 	}
 	slices.SortStableFunc(files, func(a, b backup.File) int { return a.Modified.Compare(b.Modified) })
 	backup.SortByPosition(files, func(f backup.File) backup.Position {
@@ -390,5 +392,8 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
-	return printTextOrJSON(cmd, entries, text.String())
+	if len(location.catalog) > 0 {
+		text.WriteString("\n" + location.describe())
+	}
+	return printTextOrJSON(cmd, map[string]any{"snapshots": entries, "lineages": summarizeLineages(location.catalog)}, text.String())
 }

@@ -1,0 +1,270 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/bucket"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/cmd/holdfast/internal/memory"
+	"holdfast/cmd/internal/program"
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/replay"
+
+	"github.com/urfave/cli/v3"
+)
+
+// loggedProgressInterval replaces progressInterval during a replay if standard error is not a terminal.
+const loggedProgressInterval = 10 * time.Second
+
+// locationFlags returns the flags with which a command reads a backup instead of a cluster.
+func locationFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name:      "from",
+			Usage:     "read the backup in `LOCATION`, a directory or s3://bucket/path, instead of a cluster",
+			TakesFile: true,
+			Local:     true,
+		},
+		&cli.StringFlag{Name: "lineage", Usage: "with --from, the `LINEAGE` to read if the location has several", Local: true},
+	}
+}
+
+// bySource returns the action of a command that has the locationFlags.
+func bySource(fromCluster, fromLocation cli.ActionFunc) cli.ActionFunc {
+	return func(ctx context.Context, cmd *cli.Command) error {
+		if cmd.IsSet("from") {
+			return fromLocation(ctx, cmd)
+		}
+		for _, name := range []string{"at", "lineage"} {
+			if cmdline.HasFlag(cmd, name) {
+				return program.Usage(cmd, "--%s requires --from LOCATION", name)
+			}
+		}
+		return fromCluster(ctx, cmd)
+	}
+}
+
+// backupLocation is a cluster's --snapshot-location, which a command reads directly.
+type backupLocation struct {
+	cmd     *cli.Command
+	name    string // as on the command line
+	storage backup.Storage
+	catalog replay.Catalog
+	lineage *replay.Lineage // set by read
+}
+
+// openLocation opens and lists a location. The caller must close its storage.
+func openLocation(ctx context.Context, cmd *cli.Command, name string) (_ *backupLocation, err error) {
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
+		return nil, err
+	}
+	if _, err := bucket.ParseLocation(name); err != nil {
+		return nil, program.Usage(cmd, "%v", err)
+	}
+	defer showActivity(ctx, cmd, "Listing the backup")()
+	l := &backupLocation{cmd: cmd, name: name}
+	if l.storage, err = bucket.OpenLocation(ctx, name, "", bucket.Environment); err != nil {
+		return nil, l.explain(stripPath(err))
+	}
+	if l.catalog, err = replay.List(ctx, l.storage); err != nil {
+		return nil, l.explain(errors.Join(err, l.storage.Close()))
+	}
+	return l, nil
+}
+
+// describe returns the ranges and gaps of all lineages.
+func (l *backupLocation) describe() (text string) {
+	for _, lineage := range l.catalog {
+		text += describeRanges(lineage.Name, lineage.Ranges(), lineage.End())
+	}
+	return text
+}
+
+// commandLine starts a command that reads the same lineage.
+func (l *backupLocation) commandLine(name string) *commandLine {
+	line := &commandLine{cmd: l.cmd, words: []string{"holdfast " + name}}
+	line.add("from", l.name)
+	if len(l.catalog) > 1 {
+		line.add("lineage", l.lineage.Name)
+	}
+	return line
+}
+
+// read selects the lineage for a target, and calls do with its reader. It shows the progress, and reports the files that
+// were skipped.
+func (l *backupLocation) read(ctx context.Context, target replay.Target, do func(*replay.Reader) error) (err error) {
+	if l.lineage, err = l.catalog.Select(l.cmd.String("lineage"), target); err != nil {
+		return l.explain(err)
+	}
+	// Collect garbage as a member does, so that a replay fits on a member's machine.
+	debug.SetMemoryLimit(int64(limits.For(limits.ReadMachine(".")).Heap))
+	memory.PaceCollector()
+
+	var skipped []error
+	progress, stopProgress := showReplay(ctx, l.cmd)
+	err = do(&replay.Reader{
+		Storage:  l.storage,
+		Lineage:  l.lineage,
+		Progress: progress,
+		Skipped:  func(err error) { skipped = append(skipped, err) },
+	})
+	stopProgress()
+	for _, cause := range skipped {
+		if !errors.Is(err, cause) {
+			cmdline.Warn(l.cmd, "skipped %v", cause)
+		}
+	}
+	if err != nil {
+		return l.explain(err)
+	}
+	return nil
+}
+
+// showReplay shows the progress that is passed to update: on a terminal's status line, or else in occasional messages.
+func showReplay(ctx context.Context, cmd *cli.Command) (update func(replay.Progress), stop func()) {
+	var line atomic.Value
+	line.Store("")
+	stop = showStatusLine(ctx, cmd, func(context.Context) string { return line.Load().(string) })
+	hasStatusLine := isTerminal(unescaped(cmd.Root().ErrWriter))
+	var logged time.Time
+	return func(p replay.Progress) {
+		text := fmt.Sprintf("Loading the snapshot of %v", p.At)
+		if p.At.Index > p.Base.Index {
+			text = fmt.Sprintf("Replaying the log: %d%%, at %v", 100*(p.At.Index-p.Base.Index)/(p.End-p.Base.Index), p.At)
+		}
+		line.Store(text)
+		if !hasStatusLine && time.Since(logged) >= loggedProgressInterval {
+			logged = time.Now()
+			cmdline.Note(cmd, "%s", text)
+		}
+	}, stop
+}
+
+// explain adds advice and an exit code to an error of the storage or of package replay.
+func (l *backupLocation) explain(err error) error {
+	var (
+		unrecoverable *replay.UnrecoverableError
+		ambiguous     *replay.AmbiguousTimeError
+	)
+	code := program.ExitFailed
+	if errors.Is(err, replay.ErrEmpty) {
+		code = exitNotFound
+	}
+	advice := fileAdvice(l.name, "check that the location is a readable directory")
+	switch {
+	case errors.Is(err, context.Canceled):
+		advice = "nothing was saved"
+	case len(l.catalog) == 0 && strings.HasSuffix(l.name, replay.SnapshotSuffix):
+		advice = `specify the location that holds the snapshot; "holdfast snapshot restore" and "holdfast import" accept the file itself`
+	case len(l.catalog) == 0 && errors.Is(err, replay.ErrEmpty):
+		advice = "specify the cluster's --snapshot-location, or a copy of it"
+	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
+		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
+	case errors.As(err, &unrecoverable):
+		advice = l.nearestAdvice(unrecoverable)
+		if unrecoverable.Cause == nil {
+			code = exitNotFound
+		}
+	case errors.As(err, &ambiguous):
+		advice = l.candidateAdvice(ambiguous.Candidates)
+	case errors.Is(err, replay.ErrDiverged):
+		advice = "to read the later changes, set --since to the revision of a later snapshot"
+	}
+	return codedError{error: commandError(program.CommandName(l.cmd), l.name, err, advice), code: code}
+}
+
+// nearestAdvice suggests the flags that select the nearest recoverable points. It prefers their times, because v2 writes do
+// not change the revision.
+func (l *backupLocation) nearestAdvice(failure *replay.UnrecoverableError) string {
+	var values []string
+	for _, p := range []*replay.Point{failure.Before, failure.After} {
+		switch {
+		case p == nil:
+		case failure.Target.Revision != 0:
+			values = append(values, fmt.Sprint(p.Revision))
+		default:
+			values = append(values, replay.Target{Time: p.Time}.String())
+		}
+	}
+	return l.suggest(values)
+}
+
+// candidateAdvice suggests the flags that select the points at an ambiguous time. A revision selects the last point that has
+// it, so the log index replaces a revision that a later point shares.
+func (l *backupLocation) candidateAdvice(candidates []replay.Point) string {
+	known := append(slices.Clone(candidates), l.lineage.End())
+	var values []string
+	for _, p := range candidates {
+		if slices.ContainsFunc(known, func(later replay.Point) bool { return later.Index > p.Index && later.Revision == p.Revision }) {
+			values = append(values, fmt.Sprintf("%s%d", indexPrefix, p.Index))
+		} else {
+			values = append(values, fmt.Sprint(p.Revision))
+		}
+	}
+	return l.suggest(values)
+}
+
+// suggest returns the advice to use one of several values of --at.
+func (l *backupLocation) suggest(values []string) string {
+	if len(values) == 0 {
+		return "use another copy of the backup"
+	}
+	advice := "specify --at " + strings.Join(values, " or --at ")
+	if len(l.catalog) > 1 {
+		advice += " with --lineage " + l.lineage.Name
+	}
+	return advice
+}
+
+// The JSON form of [describeRanges].
+type (
+	lineageSummary struct {
+		Lineage string         `json:"lineage"`
+		Ranges  []rangeSummary `json:"ranges"`
+		Gaps    []gapSummary   `json:"gaps"`
+		End     pointSummary   `json:"end"`
+	}
+	rangeSummary struct {
+		First pointSummary `json:"first"`
+		Last  pointSummary `json:"last"`
+	}
+	// gapSummary holds the recoverable points around a gap. Either may be missing.
+	gapSummary struct {
+		After  pointSummary `json:"after,omitzero"`
+		Before pointSummary `json:"before,omitzero"`
+	}
+	pointSummary struct {
+		Index    kernel.LogIndex `json:"index,string"`
+		Revision int64           `json:"revision,string"`
+		Time     time.Time       `json:"time"`
+	}
+)
+
+func summarizeLineages(catalog replay.Catalog) []lineageSummary {
+	list := []lineageSummary{}
+	for _, l := range catalog {
+		s := lineageSummary{Lineage: l.Name, Ranges: []rangeSummary{}, Gaps: []gapSummary{}, End: pointSummary(l.End())}
+		var last pointSummary
+		for i, r := range l.Ranges() {
+			if i > 0 {
+				s.Gaps = append(s.Gaps, gapSummary{After: last, Before: pointSummary(r.First)})
+			}
+			last = pointSummary(r.Last)
+			s.Ranges = append(s.Ranges, rangeSummary{First: pointSummary(r.First), Last: last})
+		}
+		if last.Index < s.End.Index {
+			s.Gaps = append(s.Gaps, gapSummary{After: last})
+		}
+		list = append(list, s)
+	}
+	return list
+}

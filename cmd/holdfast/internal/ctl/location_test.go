@@ -1,0 +1,41 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/httpd/inspect"
+	"holdfast/kernel/mvcc"
+	"holdfast/node/replay"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/urfave/cli/v3"
+)
+
+func TestCandidatesWithTheSameRevisionAreDistinguished(t *testing.T) {
+	candidates := []replay.Point{{Index: 10, Revision: 1}, {Index: 20, Revision: 1}, {Index: 30, Revision: 2}}
+	l := backupLocation{lineage: &replay.Lineage{Logs: []replay.LogFile{{Last: replay.Point{Index: 40, Revision: 2}}}}}
+	assert.Equal(t, "specify --at i10 or --at 1 or --at i30", l.candidateAdvice(candidates))
+}
+
+func TestDeletionHintSelectsTheDeletedKeys(t *testing.T) {
+	cmd := new(cli.Command)
+	cmdline.Scan(cmd, []string{"holdfast"})
+	h := backupHistory{cmd: cmd, from: &backupLocation{cmd: cmd, name: "backups"}}
+	filter, err := inspect.ParseFilter(nil)
+	require.NoError(t, err)
+	for keys, want := range map[string]string{
+		"/a/1 /b/1":             "--match /a/1 --match /b/1",
+		"/a/* /a/1":             "--prefix /a/",
+		"/a\x001 /a\x002":       "--prefix /a",
+		"a b c d e f g h i j k": "--match '**'",
+	} {
+		var events []mvcc.Event
+		for key := range strings.FieldsSeq(keys) {
+			events = append(events, mvcc.Event{KV: &mvcc.KeyValue{Key: key, Mod: 8}})
+		}
+		assert.Contains(t, h.deletionHint(filter.Describe(events)), "holdfast import "+want+" --v3 revision-7.snap\n")
+	}
+}
