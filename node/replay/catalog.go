@@ -153,6 +153,16 @@ func (l *Lineage) End() (end Point) {
 	return end
 }
 
+// LaterThanEnd returns the log file with the latest time, if that is later than the time of [Lineage.End]. Unless a clock was
+// wrong, two clusters have then continued from the same state, and the end belongs to the one that has more entries.
+func (l *Lineage) LaterThanEnd() (_ LogFile, found bool) {
+	if len(l.Logs) == 0 {
+		return LogFile{}, false
+	}
+	latest := slices.MaxFunc(l.Logs, func(a, b LogFile) int { return a.Last.Time.Compare(b.Last.Time) })
+	return latest, latest.Last.Time.After(l.End().Time)
+}
+
 // Ranges returns what can be recovered if all files are intact, oldest first. There is a gap between any two ranges.
 func (l *Lineage) Ranges() (ranges []Range) {
 	logs := slices.Clone(l.Logs)

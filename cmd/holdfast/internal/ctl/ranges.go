@@ -18,10 +18,10 @@ func describeRanges(lineage string, ranges []replay.Range, end replay.Point) str
 	if len(ranges) == 0 && end.Index != 0 {
 		line("Gap", "up to %v: the log has no snapshot to start from", end)
 	}
-	lacksLog := func(r replay.Range) bool { return r.First.Index == r.Last.Index }
+	isSinglePoint := func(r replay.Range) bool { return r.First.Index == r.Last.Index }
 	for len(ranges) > 0 {
 		n := 1
-		for n < len(ranges) && lacksLog(ranges[0]) && lacksLog(ranges[n]) {
+		for n < len(ranges) && isSinglePoint(ranges[0]) && isSinglePoint(ranges[n]) {
 			n++
 		}
 		first := ranges[0].First
