@@ -35,6 +35,9 @@ type LogStatus struct {
 	// Lag is the time since every applied entry was last recoverable, or since this member became the leader if that is
 	// shorter. It stays near or below the log interval, even on an idle cluster.
 	Lag time.Duration
+	// CaughtUp reports whether every applied entry has been recoverable at some time since this member became the leader.
+	// Until then, Lag is only a lower bound.
+	CaughtUp bool
 }
 
 // uploader copies the applied entries to the location while its member is the leader.
@@ -58,6 +61,7 @@ type uploader struct {
 	changes, listed uint64
 	ranges          []replay.Range
 	completeAt      time.Time       // the time from which the lag is measured, or zero on a follower
+	caughtUp        bool            // see LogStatus.CaughtUp
 	baseless        bool            // whether no range reaches end
 	foreignEnd      kernel.LogIndex // the end of the location, if that is ahead of the cluster
 	err             error           // the result of the last attempt
@@ -119,6 +123,7 @@ func (u *uploader) reset(leaderSince time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.completeAt = leaderSince
+	u.caughtUp = false
 	u.ranges = nil
 	u.baseless = false
 	u.foreignEnd = 0
@@ -159,6 +164,7 @@ func (u *uploader) attempt(ctx context.Context) {
 	u.err = err
 	u.baseless = baseless
 	u.completeAt = completeAt
+	u.caughtUp = u.caughtUp || err == nil && !baseless
 }
 
 func (u *uploader) closeStorage() {
@@ -372,7 +378,7 @@ func (u *uploader) status() (_ LogStatus, ok bool) {
 	if !isLeader || u.completeAt.IsZero() {
 		return LogStatus{}, false
 	}
-	return LogStatus{Ranges: slices.Clone(u.ranges), Lag: time.Since(u.completeAt)}, true
+	return LogStatus{Ranges: slices.Clone(u.ranges), Lag: time.Since(u.completeAt), CaughtUp: u.caughtUp}, true
 }
 
 func (u *uploader) warnings() (warnings []string) {
