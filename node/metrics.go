@@ -48,6 +48,12 @@ type Stats struct {
 	LastBackup, LastSnapshot time.Time
 	// SnapshotInterval is the time between scheduled snapshots, or 0 if this node has no schedule.
 	SnapshotInterval time.Duration
+	// LogInterval is the time between uploads of the log, or 0 if they are off.
+	LogInterval time.Duration
+	// LogLag is the lag of those uploads, and Recoverable is the time of the newest recoverable entry. Both are zero on a
+	// follower, and Recoverable stays zero until a new leader has caught up; see [holdfast/node/schedule.LogStatus].
+	LogLag      time.Duration
+	Recoverable time.Time
 }
 
 // Stats returns the current counters. It may be called in any state.
@@ -66,6 +72,12 @@ func (n *Node) Stats() Stats {
 		s.LastSnapshot, _ = m.replica.LastSuccess(replica.ScheduledSnapshot)
 		if m.schedule != nil {
 			s.SnapshotInterval = n.cfg.Schedule.Interval
+			s.LogInterval = n.cfg.Schedule.LogInterval
+			status, _ := m.schedule.LogStatus()
+			s.LogLag = status.Lag
+			if status.CaughtUp && len(status.Ranges) > 0 {
+				s.Recoverable = status.Ranges[len(status.Ranges)-1].Last.Time
+			}
 		}
 	}
 	return s

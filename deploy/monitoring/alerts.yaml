@@ -153,6 +153,25 @@ groups:
           summary: The scheduled snapshots of {{ $labels.job }} are overdue.
           runbook: docs/guides/troubleshooting.md#holdfastbackupoverdue
 
+      # The limit is six intervals, as in "holdfast status". The lag restarts with each leader, so only
+      # a leader that has caught up clears the alert. The ranges bridge elections and restarts.
+      - alert: HoldfastBackupLagging
+        expr: |
+          group by (job, namespace) (
+            max_over_time(holdfast_snapshot_log_interval_seconds[2m]) > 0
+            and max_over_time(holdfast_raft_has_leader[2m]) == 1
+          )
+          unless group by (job, namespace) (
+            holdfast_snapshot_log_lag_seconds <= 6 * holdfast_snapshot_log_interval_seconds
+            and holdfast_snapshot_log_recoverable_timestamp_seconds > 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} is behind, so recent writes cannot be recovered.
+          runbook: docs/guides/troubleshooting.md#holdfastbackuplagging
+
       # Nodes
 
       - alert: HoldfastCertificateExpiring

@@ -233,6 +233,37 @@ tests:
               summary: The scheduled snapshots of holdfast are overdue.
               runbook: docs/guides/troubleshooting.md#holdfastbackupoverdue
 
+  - name: an idle cluster's log uploads fail for ten minutes, during which the leader keeps changing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="n1"}', values: 1x12 0 1x7}
+      - {series: 'holdfast_snapshot_log_interval_seconds{job="holdfast", instance="n1"}', values: 10x20}
+      - {series: 'holdfast_snapshot_log_lag_seconds{job="holdfast", instance="n1"}', values: 9x9 69 0 30 0 30 0 30 0 30 0 9}
+      - {series: 'holdfast_snapshot_log_recoverable_timestamp_seconds{job="holdfast", instance="n1"}', values: 1x10 0x8 1190}
+      - {series: 'holdfast_raft_has_leader{job="holdfast", instance="n2"}', values: 1x12 0 1x7}
+      - {series: 'holdfast_snapshot_log_interval_seconds{job="holdfast", instance="n2"}', values: 10x20}
+      - {series: 'holdfast_snapshot_log_lag_seconds{job="holdfast", instance="n2"}', values: 0x10 30 0 0 0 30 0 30 0 30 0}
+      - {series: 'holdfast_snapshot_log_recoverable_timestamp_seconds{job="holdfast", instance="n2"}', values: 0x20}
+      - {series: 'holdfast_raft_has_leader{job="holdfast-log-off", instance="n1"}', values: 1x20}
+      - {series: 'holdfast_snapshot_log_interval_seconds{job="holdfast-log-off", instance="n1"}', values: 0x20}
+      - {series: 'holdfast_snapshot_log_lag_seconds{job="holdfast-log-off", instance="n1"}', values: 0x20}
+      - {series: 'holdfast_snapshot_log_recoverable_timestamp_seconds{job="holdfast-log-off", instance="n1"}', values: 0x20}
+      - {series: 'holdfast_raft_has_leader{job="holdfast-no-leader", instance="n1"}', values: 0x20}
+      - {series: 'holdfast_snapshot_log_interval_seconds{job="holdfast-no-leader", instance="n1"}', values: 10x20}
+      - {series: 'holdfast_snapshot_log_lag_seconds{job="holdfast-no-leader", instance="n1"}', values: 0x20}
+      - {series: 'holdfast_snapshot_log_recoverable_timestamp_seconds{job="holdfast-no-leader", instance="n1"}', values: 0x20}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HoldfastBackupLagging}
+      - {eval_time: 14m, alertname: HoldfastBackupLagging}
+      - eval_time: 15m
+        alertname: HoldfastBackupLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: The continuous backup of holdfast is behind, so recent writes cannot be recovered.
+              runbook: docs/guides/troubleshooting.md#holdfastbackuplagging
+      - {eval_time: 20m, alertname: HoldfastBackupLagging}
+
   - name: certificates expire in 2, 20 and 30 days, and are then renewed
     interval: 1m
     input_series:
