@@ -59,8 +59,8 @@ func (r *Recovery) readIfDamaged() error {
 		return withDiskAdvice(err)
 	}
 	if !hasData(id, member.State) {
-		return fmt.Errorf("%w; nothing was changed, because no intact data precedes the damage; recover a different member, or restore the cluster from a snapshot; see docs/guides/disaster.md",
-			cause)
+		return fmt.Errorf("%w; nothing was changed, because no intact data precedes the damage; recover a different member, or %s; see docs/guides/disaster.md",
+			cause, adviceRestore)
 	}
 	r.id = id
 	r.member = &member.StoppedMember
@@ -73,6 +73,9 @@ func (r *Recovery) readIfDamaged() error {
 	}
 	return nil
 }
+
+// adviceRestore is the advice if no member has the data.
+const adviceRestore = `restore the cluster from a snapshot ("holdfast snapshot save --from LOCATION FILE" rebuilds the newest state in a backup)`
 
 // Advice for a damaged member of a cluster with other voters.
 const (
@@ -87,14 +90,14 @@ func withDamageAdvice(err error, dir string, id datadir.Identity, inCluster stri
 		return withDiskAdvice(err)
 	}
 	member, readErr := replica.ReadDamaged(datadir.RaftPath(dir))
-	advice := "no other voter has the data, so restore the cluster from a snapshot; see docs/guides/disaster.md"
+	advice := "no other voter has the data, so " + adviceRestore + "; see docs/guides/disaster.md"
 	switch {
 	case readErr != nil:
 		advice = "see docs/guides/troubleshooting.md"
 	case hasOtherVoter(id, &member.StoppedMember) && !id.Recovering:
 		advice = inCluster
 	case hasData(id, member.State):
-		advice = "no other voter has the data, so restore the cluster from a snapshot, or keep everything before the damage with: holdfast recover --salvage --data-dir " + dir
+		advice = "no other voter has the data, so " + adviceRestore + ", or keep everything before the damage with: holdfast recover --salvage --data-dir " + dir
 	}
 	return fmt.Errorf("%w; do not delete anything; %s", err, advice)
 }

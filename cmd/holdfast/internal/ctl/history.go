@@ -179,6 +179,7 @@ func describeHistory(cmd *cli.Command, h inspect.History, oneKey bool) string {
 	text.WriteString(describeOmitted(len(h.Revisions) == 0, oneKey, h.More))
 	if !h.More && h.Compacted > 1 {
 		fmt.Fprintf(&text, "The history before revision %d is compacted, except for the versions that were current then.\n", h.Compacted)
+		text.WriteString("To search the backup for older changes, add --from LOCATION.\n")
 	}
 	return strings.TrimRight(text.String(), "\n") + "\n"
 }

@@ -52,7 +52,7 @@ func namespaceHint(cmd *cli.Command, r inspect.Revision, older []inspect.Revisio
 		}
 	}
 	if compacted {
-		return "  The start of this deletion is compacted. To restore the namespace from a snapshot, see docs/guides/diagnosis.md.\n"
+		return "  The start of this deletion is compacted. To restore the namespace from the backup, add --from LOCATION.\n"
 	}
 	return fmt.Sprintf("  To restore the namespace, also undo the update that set its deletionTimestamp. See: %v\n",
 		newCommandLine(cmd, "history").add("match", string(key)))

@@ -38,7 +38,7 @@ func TestNamespaceHint(t *testing.T) {
 		"whole deletion":     {older: []inspect.Revision{status, at(25, key+"2", start), at(20, key, start), creation}, want: revert},
 		"only deletions":     {want: history},
 		"earlier namespace":  {older: []inspect.Revision{at(5, key, start)}, want: history},
-		"start is compacted": {older: []inspect.Revision{status, at(20, key, compacted)}, want: "from a snapshot"},
+		"start is compacted": {older: []inspect.Revision{status, at(20, key, compacted)}, want: "from the backup"},
 	} {
 		assert.Contains(t, namespaceHint(cmd, deletion, tt.older), tt.want, name)
 	}
