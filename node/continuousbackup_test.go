@@ -32,8 +32,8 @@ type backedUpCluster struct {
 	t   *testing.T
 	dir string
 
-	fails, hangs, corrupts, losesResponses atomic.Bool
-	listings                               atomic.Int64
+	fails, hangs, corrupts, losesResponses, listsLogSlowly atomic.Bool
+	listings                                               atomic.Int64
 }
 
 type faultyStorage struct {
@@ -58,6 +58,9 @@ func (s faultyStorage) Create(ctx context.Context, name string, write func(io.Wr
 
 func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
 	s.faults.listings.Add(1)
+	if dir != "" && s.faults.listsLogSlowly.Load() {
+		time.Sleep(time.Minute)
+	}
 	return s.Storage.Find(ctx, dir, suffix, recursive)
 }
 
@@ -152,6 +155,41 @@ func TestBackupContinuesAcrossLeadersAndEndsWithLastWrite(t *testing.T) {
 		c.Leader().Stop()
 		c.requireBackup(revision, 0)
 		assert.Len(t, c.files("*.snap"), 1)
+	})
+}
+
+func TestOneMemberListsLongLogOfBucket(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		for _, n := range c.Nodes {
+			n.Stop()
+			n.Config.Schedule.Dir = ""
+		}
+		c.Nodes[0].Start()
+		c.Nodes[1].Start()
+		time.Sleep(10 * time.Second)
+		revision := c.write(1, 2*logInterval)
+		c.listings.Store(0)
+		c.listsLogSlowly.Store(true)
+		saved := c.Nodes[0].Member().ListSaved(t.Context(), replay.Target{})
+		c.listsLogSlowly.Store(false)
+		assert.Len(t, saved.Failures, 1, "the stopped member")
+		require.Len(t, saved.Lineages, 1)
+		assert.Equal(t, revision, saved.Lineages[0].End.Revision)
+		assert.Equal(t, saved.Lineages[0].Ranges, c.Nodes[1].Health().Backup.Ranges)
+		assert.EqualValues(t, 4, c.listings.Load(), "the snapshots of two members, and then the snapshots and the log of one")
+	})
+}
+
+func TestNewLeaderReportsRecoverableTimeOnlyAfterUpload(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		assert.NotZero(t, c.Leader().Stats().Recoverable)
+		c.hangs.Store(true)
+		c.Leader().Stop()
+		c.write(1, 2*logInterval)
+		assert.Zero(t, c.Leader().Stats().Recoverable)
+		assert.Greater(t, c.Leader().Stats().LogLag, logInterval)
 	})
 }
 

@@ -101,7 +101,8 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	if len(cfg.ListenPeer) == 0 || len(cfg.PeerURLs) == 0 {
 		return errors.New("node: Config.ListenPeer and Config.PeerURLs are required; holdfast.Start provides defaults")
 	}
-	cfg.Replica.SavedSnapshots = n.localSnapshots
+	cfg.Replica.ListLocation = n.listLocation
+	cfg.Replica.Backup = n.backupStatus
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
 	cfg.Fatal = func(err error) {

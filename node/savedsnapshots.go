@@ -9,23 +9,26 @@ import (
 	"time"
 
 	"holdfast/node/backup"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 	"holdfast/node/replay"
 	"holdfast/node/schedule"
 	"holdfast/transport/latency"
 )
 
-// snapshotListTimeout bounds the wait for a member or a bucket, so that the other members' snapshots are still listed.
-const snapshotListTimeout = 3 * time.Second
+const (
+	// snapshotListTimeout bounds the wait for a member or a bucket, so that the other members' snapshots are still listed. It
+	// does not apply to the log files.
+	snapshotListTimeout = 3 * time.Second
+	// maxStatusRanges is the maximum number of recoverable ranges in a health report.
+	maxStatusRanges = 5
+)
 
 // ErrNoSchedule means that a member has no location for scheduled snapshots.
 var ErrNoSchedule = errors.New("this member has no snapshot location")
 
 // ErrNotSaved means that a snapshot could not be stored in the location for scheduled snapshots.
 var ErrNotSaved = schedule.ErrNotSaved
-
-// SnapshotFilter selects saved snapshots. The zero value selects all but those that were saved before a restore.
-type SnapshotFilter = replica.SnapshotFilter
 
 // SavedSnapshot is a snapshot in the location for scheduled snapshots.
 type SavedSnapshot struct {
@@ -34,19 +37,55 @@ type SavedSnapshot struct {
 	Members []string
 }
 
+// SavedLineage describes the files of one lineage in one location.
+type SavedLineage struct {
+	health.Backup
+	// Location is a URL, or an absolute path on the machines of Members. HasOthers is set if it also holds other lineages.
+	Location  string
+	HasOthers bool
+	// Nearest refers to the target of [Member.ListSaved].
+	Nearest replay.Nearest
+}
+
+// Saved describes the members' locations for scheduled snapshots.
+type Saved struct {
+	// Snapshots and Lineages are sorted oldest first, except that unrelated lineages precede all others.
+	Snapshots []SavedSnapshot
+	Lineages  []SavedLineage
+	// Failures has an error for each member whose files are missing.
+	Failures []error
+}
+
 // SnapshotSchedule returns this node's schedule, whose Location is empty if scheduled snapshots are disabled.
 func (n *Node) SnapshotSchedule() schedule.Config { return n.cfg.Schedule }
 
-// localSnapshots returns the saved snapshots that this node can read.
-func (n *Node) localSnapshots(ctx context.Context, f SnapshotFilter) ([]replica.SavedSnapshot, error) {
+// listLocation lists this node's location for scheduled snapshots.
+func (n *Node) listLocation(ctx context.Context, q replica.ListingQuery) (replica.Listing, error) {
 	m := n.Member()
 	if m == nil {
-		return nil, ErrNotReady
+		return replica.Listing{}, ErrNotReady
 	}
 	if m.schedule == nil {
-		return nil, nil
+		return replica.Listing{}, nil
 	}
-	return m.schedule.List(ctx, f)
+	return m.schedule.List(ctx, q)
+}
+
+// backupStatus returns [health.Report.Backup], or nil unless this node uploads the log.
+func (n *Node) backupStatus() *health.Backup {
+	m := n.Member()
+	if m == nil || m.schedule == nil {
+		return nil
+	}
+	status, ok := m.schedule.LogStatus()
+	if !ok {
+		return nil
+	}
+	summary := replay.Summarize(replay.LineageName(m.Identity().Lineage), status.Ranges, replay.Point{}, maxStatusRanges)
+	if n.cfg.Schedule.Dir != "" {
+		summary.Members = []string{m.nameOf(m.ID())}
+	}
+	return &summary
 }
 
 // SnapshotLineages returns the lineages that this cluster was recovered from, oldest first, followed by the current one.
@@ -58,23 +97,64 @@ func (m *Member) SnapshotLineages() (lineages []string) {
 	return append(lineages, replay.LineageName(m.Identity().Lineage))
 }
 
-// SavedSnapshots returns the snapshots that match a filter, and an error for each member that failed to list them. The
-// oldest comes first, except that unrelated lineages precede all others. It queries every member (see
-// [schedule.Schedule.List]), because a directory need not be shared. It needs no leader, and checks no permissions.
-func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []SavedSnapshot, failures []error) {
-	ctx, cancel := latency.WithTimeout(ctx, snapshotListTimeout)
+// ListSaved lists the locations of all members (see [schedule.Schedule.List]), because a directory need not be shared. The
+// target may be zero. It needs no leader, and checks no permissions. Do not poll it: listing the log in a bucket takes many
+// requests, which are slow and billed.
+func (m *Member) ListSaved(ctx context.Context, target replay.Target) Saved {
+	// The snapshots are few, so listing them first shows which members and locations respond.
+	probeCtx, cancel := latency.WithTimeout(ctx, snapshotListTimeout)
 	defer cancel()
-	peers := make(chan []replica.MemberSnapshots, 1)
-	go func() { peers <- m.replica.PeerSnapshots(ctx, f) }()
-	local := replica.MemberSnapshots{Member: m.ID()}
-	local.Snapshots, local.Err = m.node.localSnapshots(ctx, f)
-
-	readers := map[string][]string{} // member names by file
-	for _, result := range append(<-peers, local) {
-		name := m.nameOf(result.Member)
-		if result.Err != nil {
-			failures = append(failures, fmt.Errorf("cannot list the snapshots of member %s: %w", name, result.Err))
+	snapshots := m.replica.ListLocations(probeCtx, replica.ListingQuery{}, func(uint64) bool { return true })
+	listers := map[uint64]bool{}
+	buckets := map[string]bool{}
+	for _, result := range snapshots {
+		if result.Err == nil && result.Location != "" && !buckets[result.Location] {
+			listers[result.Member] = true
+			buckets[result.Location] = result.InBucket
 		}
+	}
+	logs := m.replica.ListLocations(ctx, replica.ListingQuery{WithLog: true, Target: target}, func(id uint64) bool { return listers[id] })
+
+	saved := Saved{Snapshots: m.mergeSnapshots(snapshots), Lineages: m.mergeLineages(logs)}
+	for _, result := range slices.Concat(snapshots, logs) {
+		if result.Err != nil {
+			saved.Failures = append(saved.Failures, fmt.Errorf("cannot list the snapshots of member %s: %w", m.nameOf(result.Member), result.Err))
+		}
+	}
+	return saved
+}
+
+// mergeLineages returns [Saved.Lineages]. Members share an entry if they can recover the same from the same path.
+func (m *Member) mergeLineages(results []*replica.MemberListing) (saved []SavedLineage) {
+	for _, result := range results {
+		for _, l := range result.Lineages {
+			i := slices.IndexFunc(saved, func(s SavedLineage) bool {
+				return s.Location == result.Location && s.Lineage == l.Lineage && s.End == l.End && slices.Equal(s.Ranges, l.Ranges)
+			})
+			if i < 0 {
+				i = len(saved)
+				saved = append(saved, SavedLineage{Backup: l.Backup, Location: result.Location, Nearest: l.Nearest})
+			}
+			saved[i].HasOthers = saved[i].HasOthers || len(result.Lineages) > 1
+			if !result.InBucket {
+				saved[i].Members = append(saved[i].Members, m.nameOf(result.Member))
+				slices.Sort(saved[i].Members)
+			}
+		}
+	}
+	lineages := m.SnapshotLineages()
+	slices.SortStableFunc(saved, func(a, b SavedLineage) int {
+		byRecovery := cmp.Compare(slices.Index(lineages, a.Lineage), slices.Index(lineages, b.Lineage))
+		return cmp.Or(byRecovery, a.End.Time.Compare(b.End.Time))
+	})
+	return saved
+}
+
+// mergeSnapshots returns [Saved.Snapshots].
+func (m *Member) mergeSnapshots(results []*replica.MemberListing) (saved []SavedSnapshot) {
+	readers := map[string][]string{} // member names by file
+	for _, result := range results {
+		name := m.nameOf(result.Member)
 		for _, s := range result.Snapshots {
 			if readers[s.File] == nil {
 				saved = append(saved, SavedSnapshot{SavedSnapshot: s})
@@ -94,7 +174,7 @@ func (m *Member) SavedSnapshots(ctx context.Context, f SnapshotFilter) (saved []
 	backup.SortByPosition(saved, func(s SavedSnapshot) backup.Position {
 		return backup.Position{Lineage: s.Lineage, Index: uint64(s.Index)}
 	})
-	return saved, failures
+	return saved
 }
 
 // SaveSnapshot saves a snapshot to this member's location for scheduled snapshots; see [schedule.Schedule.SaveNow]. It

@@ -27,6 +27,8 @@ type status struct {
 	Lineage   string `json:"lineage_id,omitempty"`
 	// RecentOutages is copied from [health.Report.RecentOutages].
 	RecentOutages []string `json:"recent_outages,omitempty"`
+	// Backup is copied from [health.Report.Backup].
+	Backup *health.Backup `json:"backup,omitempty"`
 	// Confirmed is copied from [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the most recent table restore. It is null if there was none, or if authentication is enabled.
@@ -78,6 +80,7 @@ func newStatus(report health.Report, view *kernel.View, cluster transport.Cluste
 		Members:       []member{},
 		Confirmed:     report.Confirmed,
 		RecentOutages: report.RecentOutages,
+		Backup:        report.Backup,
 	}
 	if cluster.HasLineage() {
 		response.ClusterID = fmt.Sprintf("%x", cluster.Cluster)

@@ -15,6 +15,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/bootstrap"
 	"holdfast/node/gossip"
+	"holdfast/node/replay"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/wal/durable"
@@ -71,8 +72,7 @@ func testProcedures(t *testing.T, c *slowCluster) {
 	load, err := follower.Member().Load(root)
 	assert.NoError(t, err)
 	assert.Empty(t, load.Unreachable)
-	_, failures := follower.Member().SavedSnapshots(t.Context(), node.SnapshotFilter{})
-	assert.Empty(t, failures)
+	assert.Empty(t, follower.Member().ListSaved(t.Context(), replay.Target{}).Failures)
 
 	require.ErrorIs(t, follower.ForceLeave(t.Context(), root, fifth.Config.Name, false), node.ErrAlive)
 	fifth.Stop()

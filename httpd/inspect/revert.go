@@ -13,6 +13,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/changes"
+	"holdfast/node/replay"
 
 	"github.com/valyala/fasthttp"
 )
@@ -106,7 +107,7 @@ func (h *handler) revertRoute() httpd.Route {
 		Path:  "/v1/revert",
 		Read:  node.AnyUser,
 		Write: node.AnyUser,
-		Slow:  (*fasthttp.RequestCtx).IsPost,
+		Slow:  func(*fasthttp.RequestCtx) bool { return true }, // a preview may list the backup
 		Error: httpd.SendMessage,
 		Serve: h.serveRevert,
 	}
@@ -167,7 +168,7 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
-		httpd.SendMessage(ctx, fasthttp.StatusGone, query.compactedMessage(work, r.Member))
+		httpd.SendMessage(ctx, fasthttp.StatusGone, h.compactedMessage(work, r.Member, &query))
 	case errors.Is(err, mvcc.ErrFutureRevision):
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("%v; the current one is %d", err, view.V3.Keys.Revision()))
 	case err != nil:
@@ -222,7 +223,8 @@ func (q *revertQuery) plan(view node.View) (RevertPreview, *node.RevertPlan, err
 	}
 	if unbounded && history.Compacted > 1 {
 		preview.Warnings = append(preview.Warnings,
-			fmt.Sprintf("The changes up to revision %d are compacted, and are not reverted.", history.Compacted))
+			fmt.Sprintf("The changes up to revision %d are compacted, and are not reverted. To find them in a backup, use \"holdfast history --from\".",
+				history.Compacted))
 	}
 	return preview, plan, nil
 }
@@ -258,14 +260,21 @@ func sendRevertFailure(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) {
 }
 
 // compactedMessage explains that the history does not reach the selected changes, and what to do instead.
-func (q *revertQuery) compactedMessage(ctx context.Context, m *node.Member) string {
+func (h *handler) compactedMessage(ctx context.Context, m *node.Member, q *revertQuery) string {
 	to := q.to
-	if after := q.after(); after > to.revision {
-		to = moment{revision: after}
+	if after := q.after(); after > to.revision || to == (moment{}) {
+		to = moment{revision: max(after, 1)}
 	}
-	advice := "a user with the root role may be able to restore the keys from a snapshot"
+	advice := "a user with the root role may be able to restore the keys from a backup"
 	if q.isRoot {
-		advice = snapshotAdvice(ctx, m, q.importFlags, to)
+		target := replay.Target{Revision: to.revision, Time: to.time.UTC()}
+		advice = backupAdvice{
+			target:      target,
+			saved:       m.ListSaved(ctx, target),
+			lineages:    m.SnapshotLineages(),
+			logInterval: h.node.SnapshotSchedule().LogInterval,
+			importFlags: q.importFlags,
+		}.String()
 	}
 	return fmt.Sprintf("nothing was changed: the history no longer reaches %v, because it begins at revision %d; "+
 		"the later changes can still be reverted; for the earlier ones, %s",

@@ -1,16 +1,13 @@
 package inspect
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/internal/render"
 	"holdfast/node"
+	"holdfast/node/health"
+	"holdfast/node/replay"
 
 	"github.com/valyala/fasthttp"
 )
@@ -23,14 +20,25 @@ type Snapshots struct {
 	Lineage string `json:"lineage"`
 	// Snapshots holds the snapshots of all members and lineages, oldest first. The current lineage comes last.
 	Snapshots []Snapshot `json:"snapshots"`
+	// Lineages describes what can be recovered from each location. The current lineage comes last.
+	Lineages []Lineage `json:"lineages"`
 	// Warnings describes the members whose snapshots are missing from the list.
 	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Lineage describes what can be recovered from the files of one lineage in one location.
+type Lineage struct {
+	health.Backup
+	// Location is a URL, or an absolute path on the machines of Members.
+	Location string `json:"location"`
 }
 
 // Schedule holds the settings for scheduled snapshots.
 type Schedule struct {
 	Location       string `json:"location"`
 	IntervalMillis int64  `json:"interval_ms"`
+	// LogIntervalMillis is the time between uploads of the log, or 0 if they are off.
+	LogIntervalMillis int64 `json:"log_interval_ms"`
 	// Retain is the number of snapshots to keep. 0 keeps all.
 	Retain int `json:"retain"`
 }
@@ -61,7 +69,7 @@ func (h *handler) snapshotsRoute() httpd.Route {
 		Path:  "/v1/scheduled-snapshots",
 		Read:  node.Root,
 		Write: node.Root,
-		Slow:  (*fasthttp.RequestCtx).IsPost,
+		Slow:  func(*fasthttp.RequestCtx) bool { return true },
 		Error: httpd.SendMessage,
 		Serve: h.serveSnapshots,
 	}
@@ -91,15 +99,25 @@ func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	defer h.snapshotLists.Release()
 	lineages := r.Member.SnapshotLineages()
-	response := Snapshots{Lineage: lineages[len(lineages)-1], Snapshots: []Snapshot{}}
+	response := Snapshots{Lineage: lineages[len(lineages)-1], Snapshots: []Snapshot{}, Lineages: []Lineage{}}
 	if cfg := h.node.SnapshotSchedule(); cfg.Location != "" {
-		response.Schedule = &Schedule{Location: cfg.Location, IntervalMillis: cfg.Interval.Milliseconds(), Retain: cfg.Retain}
+		response.Schedule = &Schedule{
+			Location:          cfg.Location,
+			IntervalMillis:    cfg.Interval.Milliseconds(),
+			LogIntervalMillis: cfg.LogInterval.Milliseconds(),
+			Retain:            cfg.Retain,
+		}
 	}
-	saved, failures := r.Member.SavedSnapshots(context.Background(), node.SnapshotFilter{WithBeforeRestore: true})
-	for _, s := range saved {
+	work, stop := r.Context(ctx)
+	defer stop()
+	saved := r.Member.ListSaved(work, replay.Target{})
+	for _, l := range saved.Lineages {
+		response.Lineages = append(response.Lineages, Lineage{Backup: l.Backup, Location: l.Location})
+	}
+	for _, s := range saved.Snapshots {
 		response.Snapshots = append(response.Snapshots, snapshotOf(s))
 	}
-	for _, err := range failures {
+	for _, err := range saved.Failures {
 		response.Warnings = append(response.Warnings, err.Error())
 	}
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
@@ -121,37 +139,4 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 	default:
 		httpd.SendJSON(ctx, fasthttp.StatusOK, snapshotOf(saved))
 	}
-}
-
-// snapshotAdvice explains how to restore keys from the newest snapshot that is not later than a moment. flags select the
-// keys. Only the root role may receive the result.
-func snapshotAdvice(ctx context.Context, m *node.Member, flags string, to moment) string {
-	// Another cluster may share the location, and its data must not be suggested.
-	filter := node.SnapshotFilter{MaxTime: to.time, MaxRevision: to.revision, Lineages: m.SnapshotLineages()}
-	saved, failures := m.SavedSnapshots(ctx, filter)
-	var text strings.Builder
-	for _, err := range failures {
-		fmt.Fprintf(&text, "%v; ", err)
-	}
-	command := "holdfast import --v3 " + flags
-	if len(saved) == 0 {
-		fmt.Fprintf(&text, `no scheduled snapshot from that point or earlier was found for this cluster; if you have another snapshot (see "holdfast snapshot list"), run: %s FILE`, command)
-		return text.String()
-	}
-	if !to.time.IsZero() && !slices.IsSortedFunc(saved, func(a, b node.SavedSnapshot) int { return a.Time.Compare(b.Time) }) {
-		text.WriteString(`the times of the snapshots are out of order because a clock was wrong, so choose one by its revision in "holdfast snapshot list"; `)
-		fmt.Fprintf(&text, "then run: %s FILE", command)
-		return text.String()
-	}
-
-	newest := saved[len(saved)-1]
-	where := "on the machine of member " + strings.Join(newest.Members, " or ") + ", as a user who can read the file"
-	if newest.InBucket {
-		where = "with the bucket's credentials and endpoint in your AWS settings"
-	}
-	fmt.Fprintf(&text, "the newest snapshot up to that point has revision %d, from %s; ",
-		newest.Revision, newest.Time.Format(time.RFC3339))
-	fmt.Fprintf(&text, "to preview and restore its versions of these keys, whoever changed them since (keys created later are kept), run this %s: %s %s",
-		where, command, render.ShellWord(newest.File))
-	return text.String()
 }

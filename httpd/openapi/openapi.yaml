@@ -1031,7 +1031,8 @@ paths:
     get:
       operationId: listScheduledSnapshots
       tags: [Backups]
-      summary: List the scheduled snapshots of all members
+      summary: List the scheduled snapshots of all members, and what can be recovered
+      description: This lists every log file, which can take many seconds in a bucket. To monitor the backup, use /api/v1/status or the metrics.
       x-permission: root
       responses:
         "200":
@@ -1040,18 +1041,20 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [lineage, snapshots]
+                required: [lineage, snapshots, lineages]
                 properties:
                   lineage: {type: string, description: The cluster's current lineage.}
                   schedule:
                     type: object
                     description: The responding member's schedule. Omitted if it has none.
-                    required: [location, interval_ms, retain]
+                    required: [location, interval_ms, log_interval_ms, retain]
                     properties:
                       location: {type: string}
                       interval_ms: {type: integer, format: int64}
+                      log_interval_ms: {type: integer, format: int64, description: The time between uploads of the log. 0 if they are off.}
                       retain: {type: integer, description: The number of snapshots to keep. 0 keeps all.}
                   snapshots: {type: array, items: {$ref: "#/components/schemas/SavedSnapshot"}}
+                  lineages: {type: array, items: {$ref: "#/components/schemas/Recoverable"}}
                   warnings: {type: array, description: The members whose snapshots are missing., items: {type: string}}
         default: {$ref: "#/components/responses/V2Error"}
     post:
@@ -2092,6 +2095,42 @@ components:
         client: {$ref: "#/components/schemas/Author"}
         requested: {type: string, format: date-time, description: Omitted if the history no longer shows it.}
         lease: {$ref: "#/components/schemas/InspectedLease"}
+    Recoverable:
+      type: object
+      description: >-
+        What can be recovered from the files of one lineage in one location, if they are intact. The status has the leader's
+        record, without location and end. It is absent if the log is not uploaded, or if there is no leader.
+      required: [lineage, ranges, gaps]
+      properties:
+        lineage: {type: string}
+        location: {type: string, description: "A URL in a bucket, or an absolute path."}
+        members: {type: array, description: The members that have found the files. Omitted for a bucket., items: {type: string}}
+        ranges:
+          type: array
+          description: The newest 500 ranges, or 5 in the status, oldest first.
+          items:
+            type: object
+            required: [first, last]
+            properties:
+              first: {$ref: "#/components/schemas/BackupPoint"}
+              last: {$ref: "#/components/schemas/BackupPoint"}
+        gaps:
+          type: array
+          description: The recoverable points around each gap between those ranges, or between the last one and the end of the files.
+          items:
+            type: object
+            properties:
+              after: {$ref: "#/components/schemas/BackupPoint"}
+              before: {$ref: "#/components/schemas/BackupPoint"}
+        omitted_ranges: {type: integer, description: The number of older ranges.}
+        end: {$ref: "#/components/schemas/BackupPoint"}
+    BackupPoint:
+      type: object
+      required: [index, revision, time]
+      properties:
+        index: {type: string, description: The log index.}
+        revision: {type: string, description: The v3 revision.}
+        time: {type: string, format: date-time}
     SavedSnapshot:
       type: object
       required: [lineage, file, time, revision, bytes]
@@ -2550,6 +2589,7 @@ components:
         cluster_id: {$ref: "#/components/schemas/ID"}
         lineage_id: {type: string, description: "A random ID that distinguishes clusters with the same cluster ID. This field and cluster_id are absent until the node has learned them."}
         recent_outages: {$ref: "#/components/schemas/RecentOutages"}
+        backup: {$ref: "#/components/schemas/Recoverable"}
         confirmed: {type: boolean, description: "Whether all members have joined, are reachable and have caught up."}
         restore: {$ref: "#/components/schemas/RestoreProgress"}
     SelfStats:

@@ -186,6 +186,24 @@ func (c *Client) Get(ctx context.Context, path string, query url.Values) (Respon
 	})
 }
 
+// GetLong is like [Client.Get], but waits for the response until ctx is done. The timeout applies to a preceding request,
+// which distinguishes an unresponsive endpoint from a slow read.
+func (c *Client) GetLong(ctx context.Context, path string, query url.Values) (Response, error) {
+	return tryEndpoints(ctx, c, func(endpoint string, remaining time.Duration) (Response, error) {
+		// A slow failure of one endpoint must not use up the time of the others.
+		probeCtx, cancel := context.WithTimeout(ctx, max(remaining, c.timeout/time.Duration(len(c.endpoints))))
+		defer cancel()
+		r, err := c.roundTrip(probeCtx, http.MethodGet, endpoint, "/version", body{})
+		if err == nil {
+			r, err = c.roundTrip(ctx, http.MethodGet, endpoint, target(path, query), body{})
+		}
+		if err != nil {
+			return r, err
+		}
+		return r, r.err()
+	})
+}
+
 // tryEndpoints calls try for each endpoint in turn until one responds. The client's timeout covers all attempts, and
 // each attempt gets an equal share of the remaining time.
 func tryEndpoints[T any](

@@ -58,6 +58,18 @@ func TestRequestTimeoutIsSplitAcrossEndpoints(t *testing.T) {
 	})
 }
 
+func TestLongReadSkipsSilentEndpointAndAwaitsSlowOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := func(_ http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/slow" {
+				time.Sleep(time.Minute)
+			}
+		}
+		_, err := inMemory(t, time.Second, unresponsive, slow).GetLong(t.Context(), "/slow", nil)
+		assert.NoError(t, err)
+	})
+}
+
 // inMemory returns a client with one endpoint for each handler. A nil handler stands for a server that is down. The
 // network is in memory, so that tests of timeouts can use synctest's clock.
 func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc) *Client {

@@ -35,6 +35,8 @@ type LocalMember interface {
 	Warnings() []string
 	// Certificate returns the certificate of this node that expires first.
 	Certificate() Certificate
+	// Backup returns [Report.Backup] on the leader, without contacting the location.
+	Backup() *Backup
 }
 
 // Config configures a [Checker]. All fields are required.
@@ -208,6 +210,7 @@ func (c *Checker) reportAsLeader(fresh bool) Report {
 	}
 	report := Report{
 		Members:   c.Members(),
+		Backup:    c.local.Backup(),
 		Confirmed: fresh && len(unconfirmed) == 0,
 	}
 	for _, cause := range unconfirmed {

@@ -43,6 +43,8 @@ type Report struct {
 	Causes []string `json:"causes"`
 	// RecentOutages describes up to four outages that ended in the last hour. They do not affect State.
 	RecentOutages []string `json:"recent_outages,omitempty"`
+	// Backup is the leader's record of the continuous backup. It is nil if that is off, or if the leader did not respond.
+	Backup *Backup `json:"backup,omitempty"`
 	// Members lists all members, sorted by UID.
 	Members []Member `json:"members,omitempty"`
 	// Confirmed is set only by FreshReport. It means that every member is a voter or a Learner, has responded to the

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,7 +43,7 @@ const (
 	// tickInterval is the time between two checks for work.
 	tickInterval = MinInterval / 4
 
-	// MaxListed is the maximum number of snapshots of one lineage that [Schedule.List] returns.
+	// MaxListed is the maximum number of snapshots or ranges of one lineage that [Schedule.List] returns.
 	MaxListed = 500
 )
 
@@ -481,20 +480,14 @@ func (s *Schedule) path(name string) string {
 
 func (s *Schedule) describe(saved replay.Snapshot) replica.SavedSnapshot {
 	return replica.SavedSnapshot{
-		File:          s.path(saved.Name()),
-		InBucket:      s.cfg.Dir == "",
-		Lineage:       saved.Lineage,
-		Time:          saved.Time,
-		Index:         saved.Index,
-		Revision:      saved.Revision,
-		Bytes:         saved.Bytes,
-		BeforeRestore: saved.Kind == replay.BeforeRestore,
+		File:     s.path(saved.Name()),
+		InBucket: s.cfg.Dir == "",
+		Lineage:  saved.Lineage,
+		Time:     saved.Time,
+		Index:    saved.Index,
+		Revision: saved.Revision,
+		Bytes:    saved.Bytes,
 	}
-}
-
-// Catalog lists the snapshots and log files of all lineages in the location.
-func (s *Schedule) Catalog(ctx context.Context) (replay.Catalog, error) {
-	return s.catalog(ctx, replay.List)
 }
 
 func (s *Schedule) catalog(
@@ -510,16 +503,24 @@ func (s *Schedule) catalog(
 	return catalog, err
 }
 
-// List returns the newest MaxListed snapshots of each lineage that match a filter, in no particular order.
-func (s *Schedule) List(ctx context.Context, filter replica.SnapshotFilter) (listed []replica.SavedSnapshot, _ error) {
+// List lists the location. The result has the newest MaxListed snapshots or ranges of each lineage.
+func (s *Schedule) List(ctx context.Context, q replica.ListingQuery) (replica.Listing, error) {
+	listing := replica.Listing{Location: cmp.Or(s.cfg.Dir, s.cfg.Location), InBucket: s.cfg.Dir == ""}
+	if q.WithLog {
+		catalog, err := s.catalog(ctx, replay.List)
+		for _, l := range catalog {
+			listing.Lineages = append(listing.Lineages, replica.ListedLineage{
+				Backup:  replay.Summarize(l.Name, l.Ranges(), l.End(), MaxListed),
+				Nearest: l.Nearest(q.Target),
+			})
+		}
+		return listing, err
+	}
 	catalog, err := s.catalog(ctx, replay.ListSnapshots)
-	for _, lineage := range catalog {
-		limit := len(listed) + MaxListed
-		for _, snapshot := range slices.Backward(lineage.Snapshots) {
-			if saved := s.describe(snapshot); filter.Matches(saved) && len(listed) < limit {
-				listed = append(listed, saved)
-			}
+	for _, l := range catalog {
+		for _, snapshot := range l.Snapshots[max(len(l.Snapshots)-MaxListed, 0):] {
+			listing.Snapshots = append(listing.Snapshots, s.describe(snapshot))
 		}
 	}
-	return listed, err
+	return listing, err
 }

@@ -68,6 +68,14 @@ func (s healthSource) Warnings() []string {
 	return list
 }
 
+// Backup implements health.LocalMember.
+func (s healthSource) Backup() *health.Backup {
+	if s.r.cfg.Backup == nil {
+		return nil
+	}
+	return s.r.cfg.Backup()
+}
+
 // Certificate implements health.LocalMember.
 func (s healthSource) Certificate() health.Certificate {
 	if s.r.cfg.Certificate == nil {

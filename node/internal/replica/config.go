@@ -96,8 +96,10 @@ type Config struct {
 	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
 	// process. It is also called once with ErrRemoved, in which case a graceful shutdown is sufficient.
 	Fatal func(error)
-	// SavedSnapshots lists the scheduled snapshots that this member can read, on behalf of a peer. Default: none.
-	SavedSnapshots func(context.Context, SnapshotFilter) ([]SavedSnapshot, error)
+	// ListLocation lists this member's location for scheduled snapshots. Default: an empty listing.
+	ListLocation func(context.Context, ListingQuery) (Listing, error)
+	// Backup returns [health.Report.Backup] on the leader. It is called from many goroutines. Default: none.
+	Backup func() *health.Backup
 	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
 	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
 	Warnings func() []string

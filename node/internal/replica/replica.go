@@ -172,9 +172,14 @@ func (r *Replica) startBackgroundWork() {
 	})
 }
 
+// rpcTimeout returns how long a member works on a call from another member.
+func (r *Replica) rpcTimeout() time.Duration {
+	return latency.Extend(2*r.cfg.RequestTimeout(), latency.Max)
+}
+
 // newRPCServer returns the server for all RPCs between members.
 func (r *Replica) newRPCServer() *peer.Server {
-	s := peer.NewServer(members.Service, r.cfg.Mux, latency.Extend(2*r.cfg.RequestTimeout(), latency.Max))
+	s := peer.NewServer(members.Service, r.cfg.Mux, r.rpcTimeout())
 	clusterInfoMethod.Handle(s, r.serveClusterInfo)
 	r.removal.Register(s)
 	r.campaigns.Register(s)

@@ -2,11 +2,13 @@ package replica
 
 import (
 	"context"
-	"slices"
+	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/health"
 	"holdfast/node/internal/members"
+	"holdfast/node/replay"
 	"holdfast/transport/peer"
 )
 
@@ -22,63 +24,64 @@ type SavedSnapshot struct {
 	Index    kernel.LogIndex
 	Revision int64
 	Bytes    int64
-	// BeforeRestore marks a copy of the data that a restore was about to replace.
-	BeforeRestore bool
 }
 
-// SnapshotFilter selects the snapshots up to a time and a v3 revision. A zero field sets no limit.
-type SnapshotFilter struct {
-	MaxTime     time.Time
-	MaxRevision int64
-	// Lineages holds the accepted values of [SavedSnapshot.Lineage].
-	Lineages []string
-	// WithBeforeRestore also selects the snapshots that were saved before a restore. Otherwise they are left out, so that
-	// no advice offers the data that an operator chose to replace.
-	WithBeforeRestore bool
+// ListingQuery specifies the contents of a [Listing].
+type ListingQuery struct {
+	// WithLog requests the lineages instead of the snapshots. That requires listing the log files, which can take many seconds.
+	WithLog bool
+	// Target is the argument for [ListedLineage.Nearest].
+	Target replay.Target
 }
 
-// Matches reports whether the filter selects a snapshot.
-func (f SnapshotFilter) Matches(s SavedSnapshot) bool {
-	if s.BeforeRestore && !f.WithBeforeRestore {
-		return false
-	}
-	if len(f.Lineages) > 0 && !slices.Contains(f.Lineages, s.Lineage) {
-		return false
-	}
-	if f.MaxRevision != 0 && s.Revision > f.MaxRevision {
-		return false
-	}
-	return f.MaxTime.IsZero() || !s.Time.After(f.MaxTime)
-}
-
-// MemberSnapshots is the result of [Config.SavedSnapshots] on one member.
-type MemberSnapshots struct {
-	Member    uint64
+// Listing describes a member's location for scheduled snapshots. It is zero if the member has none.
+type Listing struct {
+	// Location is an absolute path or, if InBucket is set, a URL.
+	Location  string
+	InBucket  bool
 	Snapshots []SavedSnapshot
-	Err       error
+	Lineages  []ListedLineage
 }
 
-var savedSnapshotsMethod = peer.Method[SnapshotFilter, []SavedSnapshot]{Service: members.Service, Name: "saved-snapshots"}
+// ListedLineage describes the files of one lineage in a [Listing].
+type ListedLineage struct {
+	health.Backup
+	Nearest replay.Nearest
+}
 
-func (r *Replica) serveSavedSnapshots(ctx context.Context, _ peer.Caller, f SnapshotFilter) ([]SavedSnapshot, error) {
-	if r.cfg.SavedSnapshots == nil {
-		return nil, nil
+// MemberListing is the result of [Config.ListLocation] on one member.
+type MemberListing struct {
+	Listing
+	Member uint64
+	Err    error
+}
+
+var savedSnapshotsMethod = peer.Method[ListingQuery, Listing]{Service: members.Service, Name: "saved-snapshots"}
+
+func (r *Replica) serveSavedSnapshots(ctx context.Context, _ peer.Caller, q ListingQuery) (Listing, error) {
+	if r.cfg.ListLocation == nil {
+		return Listing{}, nil
 	}
-	return r.cfg.SavedSnapshots(ctx, f)
+	return r.cfg.ListLocation(ctx, q)
 }
 
-// PeerSnapshots queries the other members for their saved snapshots, until ctx is done. It needs no leader.
-func (r *Replica) PeerSnapshots(ctx context.Context, f SnapshotFilter) (results []MemberSnapshots) {
-	var addrs []string
+// ListLocations queries the selected members concurrently. This member's result comes first. It needs no leader.
+func (r *Replica) ListLocations(ctx context.Context, q ListingQuery, selected func(id uint64) bool) (results []*MemberListing) {
+	var wg sync.WaitGroup
+	if selected(r.cfg.ID) {
+		result := &MemberListing{Member: r.cfg.ID}
+		results = append(results, result)
+		wg.Go(func() { result.Listing, result.Err = r.serveSavedSnapshots(ctx, peer.Caller{}, q) })
+	}
+	callCtx, cancel := context.WithTimeout(ctx, r.rpcTimeout())
+	defer cancel()
 	for _, server := range r.Servers() {
-		if server.ID != r.cfg.ID {
-			results = append(results, MemberSnapshots{Member: server.ID})
-			addrs = append(addrs, server.Addr)
+		if server.ID != r.cfg.ID && selected(server.ID) {
+			result := &MemberListing{Member: server.ID}
+			results = append(results, result)
+			wg.Go(func() { result.Listing, result.Err = savedSnapshotsMethod.Call(callCtx, r.cfg.peers(), server.Addr, q) })
 		}
 	}
-	for reply := range savedSnapshotsMethod.CallAll(ctx, r.cfg.peers(), addrs, f) {
-		results[reply.Index].Snapshots = reply.Value
-		results[reply.Index].Err = reply.Err
-	}
+	wg.Wait()
 	return results
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -15,8 +16,8 @@ import (
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
 	"holdfast/cmd/internal/program"
-	"holdfast/kernel"
 	"holdfast/node/backup"
+	"holdfast/node/health"
 	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
@@ -225,46 +226,11 @@ func (l *backupLocation) suggest(values []string) string {
 	return advice
 }
 
-// The JSON form of [describeRanges].
-type (
-	lineageSummary struct {
-		Lineage string         `json:"lineage"`
-		Ranges  []rangeSummary `json:"ranges"`
-		Gaps    []gapSummary   `json:"gaps"`
-		End     pointSummary   `json:"end"`
-	}
-	rangeSummary struct {
-		First pointSummary `json:"first"`
-		Last  pointSummary `json:"last"`
-	}
-	// gapSummary holds the recoverable points around a gap. Either may be missing.
-	gapSummary struct {
-		After  pointSummary `json:"after,omitzero"`
-		Before pointSummary `json:"before,omitzero"`
-	}
-	pointSummary struct {
-		Index    kernel.LogIndex `json:"index,string"`
-		Revision int64           `json:"revision,string"`
-		Time     time.Time       `json:"time"`
-	}
-)
-
-func summarizeLineages(catalog replay.Catalog) []lineageSummary {
-	list := []lineageSummary{}
+// summarizeLineages returns the JSON form of [describeRanges].
+func summarizeLineages(catalog replay.Catalog) []health.Backup {
+	list := []health.Backup{}
 	for _, l := range catalog {
-		s := lineageSummary{Lineage: l.Name, Ranges: []rangeSummary{}, Gaps: []gapSummary{}, End: pointSummary(l.End())}
-		var last pointSummary
-		for i, r := range l.Ranges() {
-			if i > 0 {
-				s.Gaps = append(s.Gaps, gapSummary{After: last, Before: pointSummary(r.First)})
-			}
-			last = pointSummary(r.Last)
-			s.Ranges = append(s.Ranges, rangeSummary{First: pointSummary(r.First), Last: last})
-		}
-		if last.Index < s.End.Index {
-			s.Gaps = append(s.Gaps, gapSummary{After: last})
-		}
-		list = append(list, s)
+		list = append(list, replay.Summarize(l.Name, l.Ranges(), l.End(), math.MaxInt))
 	}
 	return list
 }

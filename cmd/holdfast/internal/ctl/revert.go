@@ -34,7 +34,8 @@ func revertCommand() *cli.Command {
 			"key deletes it. All keys change in one revision, which watchers receive.\n\n" +
 			leasedHelp + "\n\n" + momentHelp + "\n\n" + patternHelp + "\n\n" +
 			"A change can be reverted only until the history is compacted. With Kubernetes' default\n" +
-			"settings, that is five to ten minutes later.",
+			"settings, that is five to ten minutes later. After that, the command prints the commands that\n" +
+			"restore the keys from the backup.",
 	}
 }
 
@@ -48,7 +49,9 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return err
 	}
 	query.Set("include_leased", strconv.FormatBool(cmd.Bool("include-leased")))
-	preview, err := decodeResponse[inspect.RevertPreview](c.Get(ctx, "/v1/revert", query))
+	previewCtx, cancel := withExplicitTimeout(ctx, cmd) // beyond the history, the member lists the backup
+	defer cancel()
+	preview, err := decodeResponse[inspect.RevertPreview](c.GetLong(previewCtx, "/v1/revert", query))
 	if err == nil && preview.Preview == nil {
 		err = errors.New("unexpected response: no preview")
 	}
@@ -147,7 +150,7 @@ func historyError(cmd *cli.Command, c *client.Client, err error) error {
 	rejection, rejected := errors.AsType[*client.StoreError](err)
 	switch {
 	case rejected && rejection.Status == http.StatusGone: // the message has its own advice
-		message := strings.Replace(rejection.Message, "holdfast import", newCommandLine(cmd, "import").String(), 1)
+		message := strings.Replace(rejection.Message, "\n  holdfast import", "\n  "+newCommandLine(cmd, "import").String(), 1)
 		return codedError{error: fmt.Errorf("%s: %s", describeV3(cmd), message), code: exitNotFound}
 	case rejected && rejection.Status == http.StatusForbidden:
 		return commandError(describeV3(cmd), rejection.Endpoint, err, "specify a KEY or a --prefix for which your roles have permission")

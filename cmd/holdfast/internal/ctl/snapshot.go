@@ -332,7 +332,11 @@ func onMember(saved inspect.Snapshot) string {
 
 // snapshotListScheduled implements "snapshot list" without a location.
 func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	list, err := decodeResponse[inspect.Snapshots](c.Get(ctx, "/v1/scheduled-snapshots", nil))
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
+	defer cancel()
+	stopProgress := showActivity(ctx, cmd, "Listing the backup")
+	list, err := decodeResponse[inspect.Snapshots](c.GetLong(ctx, "/v1/scheduled-snapshots", nil))
+	stopProgress()
 	if err != nil {
 		return requestError("snapshot list", c, err)
 	}
@@ -353,7 +357,7 @@ func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Clie
 			s.Time.Local().Format(time.DateTime), lineage, s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
-	return printTextOrJSON(cmd, list, text.String())
+	return printTextOrJSON(cmd, list, text.String()+describeLocations(list))
 }
 
 // snapshotListLocation implements "snapshot list LOCATION".

@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
+	"holdfast/node/health"
 
 	"github.com/urfave/cli/v3"
 )
@@ -28,11 +29,13 @@ func statusCommand() *cli.Command {
 			"  healthy    there is a leader, and every voter has all committed entries\n" +
 			"  degraded   reads and writes succeed, but a voter is unreachable or lagging, a restore is running,\n" +
 			"             a disk, the network or a CPU is slow, a member is too small, the members' flags disagree,\n" +
-			"             the store uses 80% of its quota, a certificate expires soon, or snapshots are overdue\n" +
+			"             the store uses 80% of its quota, a certificate expires soon, or the backup is behind\n" +
 			"  unhealthy  there is no leader\n" +
 			"  error      member states have diverged\n" +
 			"  unknown    the node is not part of a cluster\n\n" +
 			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
+			"With a continuous backup, the status includes what can be recovered from the leader's location.\n" +
+			"\"holdfast snapshot list\" checks the locations of all members.\n\n" +
 			"With several --endpoints, the command queries all of them. It fails if they belong to different\n" +
 			"clusters or if one responds with an error, and prints a warning for each endpoint that is down.\n\n" +
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
@@ -55,13 +58,14 @@ const (
 
 // clusterStatus is the response from /api/v1/status.
 type clusterStatus struct {
-	Health        string      `json:"health"`
-	Causes        []string    `json:"causes"`
-	ClusterID     string      `json:"cluster_id"`
-	Lineage       string      `json:"lineage_id"`
-	RecentOutages []string    `json:"recent_outages"`
-	Confirmed     bool        `json:"confirmed"`
-	GuestAccess   guestAccess `json:"guest_access"`
+	Health        string         `json:"health"`
+	Causes        []string       `json:"causes"`
+	ClusterID     string         `json:"cluster_id"`
+	Lineage       string         `json:"lineage_id"`
+	RecentOutages []string       `json:"recent_outages"`
+	Confirmed     bool           `json:"confirmed"`
+	GuestAccess   guestAccess    `json:"guest_access"`
+	Backup        *health.Backup `json:"backup"`
 	Members       []struct {
 		Name    string `json:"name"`
 		UID     uint64 `json:"uid"`
@@ -208,6 +212,9 @@ func describeStatus(s *clusterStatus) string {
 			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, printableKey(m.Name), printableKey(m.Address), state, role)
 		}
 		_ = table.Flush() // writes to a bytes.Buffer cannot fail
+	}
+	if s.Backup != nil {
+		text.WriteString(describeRecoverable("Backup", *s.Backup))
 	}
 	if len(s.RecentOutages) > 0 {
 		text.WriteString("\nOutages in the last hour (see \"holdfast events\"):\n")
