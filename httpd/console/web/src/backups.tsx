@@ -2,10 +2,12 @@
 import { useEffect, useState } from "preact/hooks";
 import { APIError, authorization, chunksOf, download, endpoint, noResponse, request, send } from "./api";
 import { Plan, type Preview } from "./changes";
+import { offlineCommand } from "./commands";
 import {
   Badge,
   Card,
   Checkbox,
+  Command,
   CopyButton,
   Dialog,
   DialogButton,
@@ -100,23 +102,76 @@ interface SavedSnapshot {
   bytes: number;
 }
 
+interface Point {
+  index: string;
+  revision: string;
+  time: string;
+}
+
+interface SavedLineage {
+  lineage: string;
+  location: string;
+  members?: string[];
+  ranges: { first: Point; last: Point }[];
+  omitted_ranges?: number;
+  end: Point;
+}
+
 interface SavedSnapshots {
   lineage: string;
-  schedule?: { location: string; interval_ms: number; retain: number };
+  schedule?: { location: string; interval_ms: number; log_interval_ms: number; retain: number };
+  lineages: SavedLineage[];
   snapshots: SavedSnapshot[];
   warnings?: string[];
 }
 
 const recentSnapshots = 5;
 
+/** Shows the ranges and gaps of a lineage, newest first, and the command that rebuilds a point. */
+function Recoverable({ saved, isCurrent, showsAll }: { saved: SavedLineage; isCurrent: boolean; showsAll: boolean }) {
+  const { lineage, location, members, end } = saved;
+  const ranges = saved.ranges.slice(showsAll ? 0 : -recentSnapshots);
+  const omitted = (saved.omitted_ranges ?? 0) + saved.ranges.length - ranges.length;
+  const describe = ({ time, revision }: Point) => `${formatTime(time)} (revision ${revision})`;
+  const rows = ranges.flatMap(({ first, last }, i) => {
+    const next = ranges[i + 1]?.first ?? end;
+    const range = { key: first.index, cells: [<Badge tone="good">Recoverable</Badge>, describe(first), describe(last)] };
+    const gap = { key: `after ${last.index}`, cells: [<Badge tone="neutral">Gap</Badge>, describe(last), describe(next)] };
+    return next.index === last.index ? [range] : [range, gap];
+  });
+  const newest = ranges.at(-1)?.last;
+  return (
+    <>
+      <p>
+        <strong>
+          {isCurrent ? "Current" : "Other"} lineage {lineage}
+        </strong>
+        , in <code class="file">{location}</code>
+        {members && ` on ${members.join(", ")}`}
+      </p>
+      {newest ? (
+        <Table columns={["State", "From", "To"]} rows={rows.reverse()} />
+      ) : (
+        <p class="muted">Nothing can be recovered, because the log has no snapshot.</p>
+      )}
+      {omitted > 0 && <p class="muted">Not shown: {plural(omitted, "older range")}.</p>}
+      {newest && (
+        <Command
+          label="Copy rebuild command"
+          text={offlineCommand("snapshot", "save", "--from", location, "--lineage", lineage, "--at", newest.revision, "recovered.snap")}
+        />
+      )}
+    </>
+  );
+}
+
 function ScheduledSnapshots() {
-  const { store } = useOverview();
   const { holdfast } = useCommands();
   const [showsAll, setShowsAll] = useState(false);
-  // Every member lists its directory or bucket for this request, so it is repeated only when there is a new snapshot.
-  const { data, error } = useLoad((signal) => request<SavedSnapshots>("GET", "/v1/scheduled-snapshots", { signal }), [store!.last_snapshot]);
+  // Listing the log in a bucket is slow and billed, so this request is not repeated automatically.
+  const { data, error } = useLoad(() => request<SavedSnapshots>("GET", "/v1/scheduled-snapshots", { signal: unlimited() }), []);
   const take = useAction();
-  const { schedule, snapshots = [], warnings = [] } = data ?? {};
+  const { schedule, snapshots = [], lineages = [], warnings = [] } = data ?? {};
   const rows = snapshots
     .slice(showsAll ? 0 : -recentSnapshots)
     .reverse()
@@ -133,16 +188,22 @@ function ScheduledSnapshots() {
       ],
     }));
   const actions = schedule && (
-    <button aria-disabled={take.busy} onClick={() => take.busy || take.run(() => request("POST", "/v1/scheduled-snapshots", { signal: unlimited() }))}>
-      {take.busy ? "Saving…" : "Take snapshot now"}
-    </button>
+    <>
+      <button onClick={reloadAll}>Refresh</button>
+      <button aria-disabled={take.busy} onClick={() => take.busy || take.run(() => request("POST", "/v1/scheduled-snapshots", { signal: unlimited() }))}>
+        {take.busy ? "Saving…" : "Take snapshot now"}
+      </button>
+    </>
   );
   return (
     <Card title="Scheduled snapshots" actions={actions}>
       {schedule && (
         <p class="muted">
           The leader saves a snapshot to <code>{schedule.location}</code> every {formatDuration(schedule.interval_ms)}, and keeps{" "}
-          {schedule.retain ? `the newest ${formatCount(schedule.retain)}` : "all of them"}.
+          {schedule.retain ? `the newest ${formatCount(schedule.retain)}` : "all of them"}.{" "}
+          {schedule.log_interval_ms
+            ? `It also stores the log there every ${formatDuration(schedule.log_interval_ms)}.`
+            : "It does not store the log, so only the snapshots can be recovered."}
         </p>
       )}
       {data && !schedule && (
@@ -152,6 +213,16 @@ function ScheduledSnapshots() {
       )}
       <Failure error={take.error ?? error} />
       <Warnings warnings={warnings} />
+      {!data && !error && <p class="muted">Listing the backup…</p>}
+      {lineages.length > 0 && (
+        <p class="muted">
+          To rebuild a snapshot of any recoverable moment, set <code>--at</code> to a revision or a time, and run the command on a machine that can read the
+          location. Then restore the snapshot, or copy keys from it with <code>holdfast import</code>.
+        </p>
+      )}
+      {[...lineages].reverse().map((saved) => (
+        <Recoverable saved={saved} isCurrent={saved.lineage === data?.lineage} showsAll={showsAll} />
+      ))}
       {rows.length > 0 && <Table columns={["Time", "v3 revision", "Size", "Stored on", "Lineage", "File", ""]} rows={rows} />}
       {rows.length < snapshots.length && (
         <button class="quiet" onClick={() => setShowsAll(true)}>

@@ -13,6 +13,9 @@ function quote(bytes: Bytes): string {
 const shell = (words: Bytes[]) =>
   words.some((word) => word.includes("\0")) ? "# This command cannot express a zero byte. Use curl instead." : words.map(quote).join(" ");
 
+/** Builds a command that needs no cluster. Its arguments are text. */
+export const offlineCommand = (...words: string[]) => shell(["holdfast", ...words.map(encode)]);
+
 /** Returns the global option that selects a key space. */
 export const apiFlags = (space: string) => (space === "v2" ? ["--api", "2"] : []);
 

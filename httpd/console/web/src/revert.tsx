@@ -1,9 +1,9 @@
 // The dialog that undoes selected changes to v3 keys. It applies exactly the preview that it shows.
 import { useState } from "preact/hooks";
-import { request } from "./api";
+import { APIError, request } from "./api";
 import { type Bytes, encode, query } from "./bytes";
 import { countOf, KeyName, overwritesOf, Plan, type Preview } from "./changes";
-import { Checkbox, Dialog, type DialogProps, Failure, Field, Notice, useCommands } from "./controls";
+import { Checkbox, Command, Dialog, type DialogProps, Failure, Field, Notice, useCommands } from "./controls";
 import { plural, resolveClock } from "./format";
 import { useDebounced, useLoad } from "./hooks";
 
@@ -115,7 +115,7 @@ function Revert({ selection: { since = "", ...selection }, onUndo, onClose }: Di
           Include keys with a lease and the state of running programs, which can move a lock or a leader key
         </Checkbox>
       )}
-      <Failure error={error} />
+      {error instanceof APIError && error.status === 410 ? <Compacted message={error.message} /> : <Failure error={error} />}
       {preview && <Plan preview={preview} insist={withLeased && "To write them anyway, select the option above."} onReveal={() => setReveal(true)} />}
     </Dialog>
   );
@@ -165,3 +165,17 @@ const Report = ({ result: { reverted, skipped, conflicts, conflict_keys } }: { r
     )}
   </>
 );
+
+/** Explains that the history is compacted. The message ends with the commands that use the backup, each on an indented line. */
+function Compacted({ message }: { message: string }) {
+  const { holdfast } = useCommands();
+  const [reason, ...commands] = message.split(/:?\n  /);
+  return (
+    <>
+      <Failure error={new Error(reason)} />
+      {commands.map((command) => (
+        <Command text={command.replace(/^holdfast import/, () => holdfast("import"))} />
+      ))}
+    </>
+  );
+}

@@ -409,6 +409,24 @@ test("a snapshot is taken and listed", async () => {
   await open("operations/backups");
   await button("Take snapshot now").click();
   await see(`-r${header.revision}-`, page.getByRole("row"));
+  await see("stores the log there every");
+  await see(`(revision ${header.revision})`, page.getByRole("row").filter({ hasText: "Recoverable" }));
+  await see(new RegExp(`snapshot save --from /.* --at ${header.revision} `));
+  await checkAccessibility();
+});
+
+test("a revert beyond the history shows the commands that use the backup", async () => {
+  const { header } = await putV3("compacted/k", "good");
+  const bad = await putV3("compacted/k", "bad");
+  await api("POST", "/v3/kv/compaction", { revision: bad.header.revision });
+  await putV3("compacted/k", "worse");
+  await open("history");
+  await page.getByLabel("Key pattern").fill("compacted/*");
+  await button("Revert these changes").click();
+  await dialog().getByLabel("Undo the changes after").fill(header.revision);
+  await see(/^holdfast snapshot save --from \/.* --at \d+ at-\d+\.snap$/, dialog());
+  await see(/^holdfast --endpoints .* import --v3 --match='compacted\/\*' at-\d+\.snap$/, dialog());
+  await page.keyboard.press("Escape");
 });
 
 test("snapshots and table backups restore data", async () => {
