@@ -229,6 +229,7 @@ func TestLongOutagesLeaveGapsButKeepRetention(t *testing.T) {
 		revision := c.write(1, time.Minute)
 		assert.Len(t, c.files("base-*"), 1, "the next base must wait")
 		assert.Contains(t, c.warnings(), "cannot be recovered until the next snapshot")
+		assert.Len(t, c.Leader().Health().Backup.Gaps, 2)
 		time.Sleep(10 * time.Minute)
 		c.requireBackup(revision, 2)
 		assert.Len(t, c.files("base-*"), 2)

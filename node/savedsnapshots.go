@@ -81,7 +81,7 @@ func (n *Node) backupStatus() *health.Backup {
 	if !ok {
 		return nil
 	}
-	summary := replay.Summarize(replay.LineageName(m.Identity().Lineage), status.Ranges, replay.Point{}, maxStatusRanges)
+	summary := replay.Summarize(replay.LineageName(m.Identity().Lineage), status.Ranges, status.End, maxStatusRanges)
 	if n.cfg.Schedule.Dir != "" {
 		summary.Members = []string{m.nameOf(m.ID())}
 	}

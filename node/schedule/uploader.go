@@ -32,6 +32,8 @@ type LogStatus struct {
 	// Ranges is what can be recovered, according to the leader's last listing and its later uploads. It is empty until a new
 	// leader has listed the location.
 	Ranges []replay.Range
+	// End is the last applied entry at the time of the last attempt, if it follows a gap and has no base yet. Otherwise it is zero.
+	End replay.Point
 	// Lag is the time since every applied entry was last recoverable, or since this member became the leader if that is
 	// shorter. It stays near or below the log interval, even on an idle cluster.
 	Lag time.Duration
@@ -62,7 +64,7 @@ type uploader struct {
 	ranges          []replay.Range
 	completeAt      time.Time       // the time from which the lag is measured, or zero on a follower
 	caughtUp        bool            // see LogStatus.CaughtUp
-	baseless        bool            // whether no range reaches end
+	baselessEnd     replay.Point    // see LogStatus.End
 	foreignEnd      kernel.LogIndex // the end of the location, if that is ahead of the cluster
 	err             error           // the result of the last attempt
 }
@@ -125,7 +127,7 @@ func (u *uploader) reset(leaderSince time.Time) {
 	u.completeAt = leaderSince
 	u.caughtUp = false
 	u.ranges = nil
-	u.baseless = false
+	u.baselessEnd = replay.Point{}
 	u.foreignEnd = 0
 	u.err = nil
 }
@@ -149,22 +151,25 @@ func (u *uploader) attempt(ctx context.Context) {
 	if cfg.Dir != "" {
 		u.closeStorage()
 	}
-	baseless := err == nil && (len(u.ranges) == 0 || u.ranges[len(u.ranges)-1].Last.Index < u.end)
+	var baselessEnd replay.Point
 	completeAt := u.completeAt
 	problem := "log upload to " + cfg.Location + " failed and will be retried"
-	if err != nil {
+	switch {
+	case err != nil:
 		u.end = 0
 		cfg.Log.WarnRecurring(problem, err)
-	} else if !baseless {
+	case len(u.ranges) == 0 || u.ranges[len(u.ranges)-1].Last.Index < u.end:
+		baselessEnd = u.schedule.replica.AppliedLog().Last
+	default:
 		completeAt = began
 		cfg.Log.Recovered(problem, "the backup in "+cfg.Location+" is up to date again")
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.err = err
-	u.baseless = baseless
+	u.baselessEnd = baselessEnd
 	u.completeAt = completeAt
-	u.caughtUp = u.caughtUp || err == nil && !baseless
+	u.caughtUp = u.caughtUp || err == nil && baselessEnd.Index == 0
 }
 
 func (u *uploader) closeStorage() {
@@ -270,7 +275,7 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 	defer u.mu.Unlock()
 	u.listed = changes
 	u.ranges = ranges
-	u.baseless = false // unknown until the gaps have been filled
+	u.baselessEnd = replay.Point{} // unknown until the gaps have been filled
 	u.foreignEnd = foreignEnd
 	return gaps, nil
 }
@@ -368,7 +373,7 @@ func (u *uploader) refresh() {
 func (u *uploader) needsBase() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.baseless && u.listed == u.changes
+	return u.baselessEnd.Index != 0 && u.listed == u.changes
 }
 
 func (u *uploader) status() (_ LogStatus, ok bool) {
@@ -378,7 +383,7 @@ func (u *uploader) status() (_ LogStatus, ok bool) {
 	if !isLeader || u.completeAt.IsZero() {
 		return LogStatus{}, false
 	}
-	return LogStatus{Ranges: slices.Clone(u.ranges), Lag: time.Since(u.completeAt), CaughtUp: u.caughtUp}, true
+	return LogStatus{Ranges: slices.Clone(u.ranges), End: u.baselessEnd, Lag: time.Since(u.completeAt), CaughtUp: u.caughtUp}, true
 }
 
 func (u *uploader) warnings() (warnings []string) {
@@ -393,7 +398,7 @@ func (u *uploader) warnings() (warnings []string) {
 		reason := "the location is slow or does not respond"
 		if u.err != nil {
 			reason = u.err.Error()
-		} else if u.baseless {
+		} else if u.baselessEnd.Index != 0 {
 			reason = "recent writes cannot be recovered until the next snapshot is saved"
 			if err := u.schedule.baseErr.Load(); err != nil {
 				reason += fmt.Sprintf(", and the last attempt failed: %v", *err)
