@@ -100,6 +100,12 @@ var benchmarks = slices.Concat(
 		largeBenchmark("deletion", largeDeletion(belowEtcd)),
 		largeBenchmark("values", largeValues(aboveEtcd)),
 		largeBenchmark("leases", keepAlives(aboveEtcd)),
+		// These limits are requirements, so they do not follow the results.
+		largeBenchmark("backup", continuousBackup(backupLimits{
+			efficiency: Threshold{MinRatio: 0.95},
+			speed:      Threshold{MinRatio: 3},
+			peak:       Threshold{MaxRatio: 1.3},
+		})),
 	},
 )
 
@@ -115,7 +121,7 @@ type Sizes struct {
 	LatencySlices int           // time slices per store and load in the latency/ benchmarks
 	LatencySlice  time.Duration // length of each
 
-	Objects        int // objects in the Kubernetes cluster, and keys that are read at an old revision
+	Objects        int // objects in the Kubernetes cluster, and keys that are read at an old revision or backed up
 	LargeObjects   int // objects in the large store
 	DeletedObjects int // objects that are deleted in one revision
 	PrefixWatches  int // watches on distinct prefixes

@@ -115,7 +115,7 @@ type runner struct {
 func (r *runner) addRows(rows ...*Row) {
 	for _, row := range rows {
 		row.Benchmark = r.name
-		if len(r.programs) > 1 {
+		if row.Against == "" && len(r.programs) > 1 {
 			row.Against = r.Against.Title
 		}
 	}
@@ -184,14 +184,15 @@ type store struct {
 	v3   bool // see runner.v3
 }
 
-func (r *runner) start(ctx context.Context, side, members int) (s *store, err error) {
+func (r *runner) start(ctx context.Context, side, members int, flags ...string) (s *store, err error) {
 	s = &store{Program: r.programs[side], side: side, v3: r.v3}
 	if s.dir, err = r.newDir(s.Title); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, r.quotaFlags(s.Program)...); err != nil {
+	flags = append(r.quotaFlags(s.Program), flags...)
+	if s.Cluster, err = process.StartCluster(ctx, s.Program, s.dir, members, flags...); err != nil {
 		return nil, err
 	}
 	r.own(s.Members...)

@@ -48,6 +48,7 @@ func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 		"large/deletion":        {program: holdfast, rows: 1},
 		"large/values":          {program: patient, rows: 1},
 		"large/leases":          {program: patient, rows: 1},
+		"large/backup":          {program: holdfast, rows: 3},
 		"large/store":           {program: holdfast, rows: 9},
 		"v3/update":             {program: holdfast, against: holdfast, rows: 3},
 		"v3/large-range":        {program: holdfast, against: holdfast, rows: 5},
