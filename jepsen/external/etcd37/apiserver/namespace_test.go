@@ -55,21 +55,8 @@ var shopKey = regexp.MustCompile(`^/registry/(namespaces/shop|.*/shop/[^/]*)$`)
 // return with its UID and stay, and no other key may change.
 func TestDeletedNamespaceIsRestored(t *testing.T) {
 	snapshot := filepath.Join(t.TempDir(), "store.snap")
-	cluster := etcd37.Start(t, 3)
-	_, api := startAPIServer(t, cluster)
-	c := &controlPlane{cluster: cluster, api: api}
-	c.create(t, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", widgetDefinition)
-	c.create(t, "/api/v1/namespaces", fmt.Sprintf(named, "shop"))
-	c.create(t, "/api/v1/namespaces", fmt.Sprintf(named, "shop2"))
-	c.create(t, "/apis/example.com/v1/namespaces/shop/widgets", fmt.Sprintf(widget, "w"))
-	c.create(t, "/api/v1/namespaces/shop/secrets", fmt.Sprintf(named, "key"))
-	c.create(t, "/api/v1/namespaces/shop/services", fmt.Sprintf(service, "web"))
-	for i := range deployments {
-		c.create(t, "/apis/apps/v1/namespaces/shop/deployments", fmt.Sprintf(deployment, fmt.Sprint("web", i)))
-	}
-	manager, err := newControllerManager(t.TempDir(), nil, api, "--leader-elect=false", controllers)
-	require.NoError(t, err)
-	startProcess(t, manager)
+	c := newControlPlane(t)
+	manager := c.createShop(t)
 	want := c.awaitShop(t)
 
 	t.Log("the command that the history suggests")
@@ -94,11 +81,7 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	t.Log("an import, after the history is compacted")
 	c.deleteShop(t)
 	require.NoError(t, manager.Kill())
-	store, err := clientv3.New(clientv3.Config{Endpoints: cluster.URLs(), Logger: zap.NewNop()})
-	require.NoError(t, err)
-	defer store.Close()
-	_, err = store.Compact(t.Context(), c.lastRevision(t, "/registry/namespaces/shop")-1)
-	require.NoError(t, err)
+	c.compact(t, c.lastRevision(t, "/registry/namespaces/shop")-1)
 	require.Contains(t, c.shell(t, "holdfast history --keys-only /registry/namespaces/shop"), "from a snapshot")
 	c.restore(t, "holdfast import "+snapshot+" "+shopPatterns)
 	require.NoError(t, manager.Start())
@@ -121,10 +104,77 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	}
 }
 
+// TestNamespaceIsRestoredFromBackup restores a namespace that is in no snapshot and no longer in the history, because it was
+// created, deleted and compacted between two snapshots.
+func TestNamespaceIsRestoredFromBackup(t *testing.T) {
+	location := t.TempDir()
+	c := newControlPlane(t, "--snapshot-location", location)
+	c.shell(t, "holdfast snapshot take")
+	manager := c.createShop(t)
+	want := c.awaitShop(t)
+	c.deleteShop(t)
+	deletion := c.lastRevision(t, "/registry/namespaces/shop")
+	c.create(t, "/api/v1/namespaces/default/configmaps", fmt.Sprintf(named, "shop"))
+	c.compact(t, c.lastRevision(t, ""))
+	c.shell(t, "holdfast snapshot take")
+	require.NotContains(t, c.shell(t, "holdfast history --keys-only /registry/namespaces/shop"), "delete /registry")
+
+	var history string
+	require.Eventually(t, func() bool {
+		history = c.shell(t, "holdfast history --from "+location+" --keys-only /registry/namespaces/shop")
+		return strings.Contains(history, "delete /registry/namespaces/shop\n")
+	}, timeout, 5*poll)
+	require.Contains(t, history, fmt.Sprintf("Revision %d ", deletion))
+	save := regexp.MustCompile(`holdfast snapshot save --from .*`).FindString(history)
+	restore := regexp.MustCompile(`holdfast import .*`).FindString(history)
+	require.Contains(t, restore, shopPatterns)
+
+	require.NoError(t, manager.Kill())
+	c.restore(t, "cd "+t.TempDir()+" && "+save+" && "+restore)
+	require.NoError(t, manager.Start())
+	c.awaitGarbageCollector(t)
+	time.Sleep(reactionTime)
+	require.Equal(t, want, c.awaitShop(t))
+	c.requireAddress(t)
+}
+
 // controlPlane is a kube-apiserver and its store.
 type controlPlane struct {
 	cluster *process.Cluster
 	api     *client
+}
+
+// newControlPlane starts three members with additional flags, and a kube-apiserver.
+func newControlPlane(t *testing.T, flags ...string) *controlPlane {
+	cluster := etcd37.Start(t, 3, flags...)
+	_, api := startAPIServer(t, cluster)
+	return &controlPlane{cluster: cluster, api: api}
+}
+
+// createShop creates the namespace and its objects, and starts and returns the controller manager.
+func (c *controlPlane) createShop(t *testing.T) *process.Node {
+	c.create(t, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", widgetDefinition)
+	c.create(t, "/api/v1/namespaces", fmt.Sprintf(named, "shop"))
+	c.create(t, "/api/v1/namespaces", fmt.Sprintf(named, "shop2"))
+	c.create(t, "/apis/example.com/v1/namespaces/shop/widgets", fmt.Sprintf(widget, "w"))
+	c.create(t, "/api/v1/namespaces/shop/secrets", fmt.Sprintf(named, "key"))
+	c.create(t, "/api/v1/namespaces/shop/services", fmt.Sprintf(service, "web"))
+	for i := range deployments {
+		c.create(t, "/apis/apps/v1/namespaces/shop/deployments", fmt.Sprintf(deployment, fmt.Sprint("web", i)))
+	}
+	manager, err := newControllerManager(t.TempDir(), nil, c.api, "--leader-elect=false", controllers)
+	require.NoError(t, err)
+	startProcess(t, manager)
+	return manager
+}
+
+// compact discards the history before a revision.
+func (c *controlPlane) compact(t *testing.T, revision int64) {
+	store, err := clientv3.New(clientv3.Config{Endpoints: c.cluster.URLs(), Logger: zap.NewNop()})
+	require.NoError(t, err)
+	defer store.Close()
+	_, err = store.Compact(t.Context(), revision)
+	require.NoError(t, err)
 }
 
 // send sends a request without the short timeout of [client.call], and returns the response.
