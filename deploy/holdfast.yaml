@@ -35,8 +35,10 @@ peer-cert-file: /etc/holdfast/n1.crt
 peer-key-file: /etc/holdfast/n1.key
 peer-trusted-ca-file: /etc/holdfast/ca.crt
 
-# Scheduled snapshots, saved by the leader. Prefer a shared mount or s3://bucket/path.
+# Continuous backup: the leader saves snapshots and the log of all writes. Only a shared mount or
+# s3://bucket/path survives the loss of the machines. Allow space for 24 snapshots and a day of writes.
 snapshot-location: /var/backups/holdfast
+snapshot-log-interval: 10s
 snapshot-interval: 1h
 snapshot-retain: 24
 

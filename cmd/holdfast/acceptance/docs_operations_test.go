@@ -16,16 +16,17 @@ import (
 )
 
 // fakeMachines replaces ssh, sudo and systemctl. Machine N keeps its files under mN/ and reads its certificates from
-// the working directory. Every node gets a long election timeout, so that a busy host does not cause elections.
+// the working directory. The shared directory backups/ stands in for the bucket. Every node gets a long election timeout,
+// so that a busy host does not cause elections.
 const fakeMachines = `
 localize() {
-	sed "s|/etc/holdfast/holdfast.yaml|m$machine/holdfast.yaml|g; s|/etc/holdfast/||g; s|/var/|m$machine/var/|g"
+	sed "s|/etc/holdfast/holdfast.yaml|m$machine/holdfast.yaml|g; s|/etc/holdfast/||g; s|/var/backups/holdfast|backups|g; s|/var/|m$machine/var/|g"
 }
 ssh() {
 	machine=${1##*.}
 	shift
 	if [ ! -d m$machine ]; then
-		mkdir -p m$machine/var/lib/holdfast m$machine/var/backups/holdfast
+		mkdir -p m$machine/var/lib/holdfast backups
 		localize <n$machine.yaml >m$machine/holdfast.yaml
 	fi
 	$(echo "$*" | localize)
@@ -68,7 +69,8 @@ func TestOperationsGuideExamplesRun(t *testing.T) {
 	for _, name := range names {
 		markdown += readPage(t, "docs/guides/"+name)
 	}
-	page := docPage{path: strings.Join(names, "+"), setup: fakeMachines, replace: []string{"10.0.0.", "{net}."}}
+	replace := []string{"10.0.0.", "{net}.", "s3://bucket/prod", "backups"}
+	page := docPage{path: strings.Join(names, "+"), setup: fakeMachines, replace: replace}
 	assert.NoError(t, page.run(t, filepath.Dir(process.TestProgram(t).Path), markdown))
 }
 
