@@ -124,7 +124,7 @@ func (m *Member) ListSaved(ctx context.Context, target replay.Target) Saved {
 	return saved
 }
 
-// mergeLineages returns [Saved.Lineages]. Members share an entry if they can recover the same from the same path.
+// mergeLineages returns [Saved.Lineages]. Members share an entry if they can recover the same ranges from the same path.
 func (m *Member) mergeLineages(results []*replica.MemberListing) (saved []SavedLineage) {
 	for _, result := range results {
 		for _, l := range result.Lineages {

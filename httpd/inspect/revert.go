@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync"
 
 	"holdfast/httpd"
 	"holdfast/internal/render"
@@ -137,11 +138,13 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	query.isRoot = v3.IsRoot()
+	endTurn := func() {}
 	if ctx.IsPost() { // a plan can be large, so only one is kept in memory
 		if !r.AwaitTurn(ctx, h.reverts) {
 			return
 		}
-		defer h.reverts.Release()
+		endTurn = sync.OnceFunc(h.reverts.Release)
+		defer endTurn()
 	}
 	endScan, ok := r.AwaitScan(ctx)
 	if !ok {
@@ -168,6 +171,13 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	switch {
 	case errors.Is(err, mvcc.ErrCompacted):
+		endTurn()
+		if query.isRoot { // the message requires a listing of the backup
+			if !r.AwaitTurn(ctx, h.snapshotLists) {
+				return
+			}
+			defer h.snapshotLists.Release()
+		}
 		httpd.SendMessage(ctx, fasthttp.StatusGone, h.compactedMessage(work, r.Member, &query))
 	case errors.Is(err, mvcc.ErrFutureRevision):
 		httpd.SendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("%v; the current one is %d", err, view.V3.Keys.Revision()))

@@ -6,8 +6,7 @@ import (
 	"holdfast/kernel"
 )
 
-// Backup describes what can be recovered from the files of one lineage in one location. It omits the location, which only
-// the root role may list.
+// Backup describes what can be recovered from the files of one lineage in one location.
 type Backup struct {
 	Lineage string `json:"lineage"`
 	// Members holds the sorted names of the members that have found these files in their directory. It is empty for a bucket.

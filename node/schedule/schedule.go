@@ -21,6 +21,8 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 	"holdfast/node/replay"
+
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -40,6 +42,8 @@ const (
 
 	// basePause is the minimum time between two extra bases, unless the interval is shorter.
 	basePause = 5 * time.Minute
+	// maxListings bounds the listings for clients, which a hung file system can block forever.
+	maxListings = 16
 	// tickInterval is the time between two checks for work.
 	tickInterval = MinInterval / 4
 
@@ -77,7 +81,8 @@ type Schedule struct {
 	started   time.Time
 	notBefore time.Time // earliest time of the next attempt; used only by Run
 	// saving is the lock. It is held while a snapshot is saved, because a writer ID must not be used concurrently.
-	saving chan struct{}
+	saving   chan struct{}
+	listings *semaphore.Weighted
 	// saveErr and pruneErr are the results of this member's last attempt, while it is the leader.
 	saveErr, pruneErr atomic.Pointer[error]
 	// baseErr is the error of an extra base, until any snapshot is saved.
@@ -103,7 +108,14 @@ type success struct {
 
 // New returns a schedule. Run starts it.
 func New(cfg Config, r *replica.Replica) *Schedule {
-	s := &Schedule{cfg: cfg, replica: r, started: time.Now(), saving: make(chan struct{}, 1)}
+	s := &Schedule{
+		cfg:       cfg,
+		replica:   r,
+		started:   time.Now(),
+		saving:    make(chan struct{}, 1),
+		listings:  semaphore.NewWeighted(maxListings),
+		baseLevel: r.FeatureLevel(),
+	}
 	s.uploader = newUploader(s)
 	return s
 }
@@ -225,9 +237,9 @@ func (s *Schedule) AwaitLastUpload() {
 // saveBaseIfNeeded saves an extra snapshot if no base leads to the newest log files. It also does so when the feature level
 // has risen, so that recent states do not depend on how an earlier release applied its entries.
 func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
-	level := s.replica.ClusterFeatureLevel()
-	if _, uploading := s.LogStatus(); !uploading || s.baseLevel == 0 {
-		s.baseLevel = level
+	level := s.replica.FeatureLevel()
+	s.baseLevel = cmp.Or(s.baseLevel, level)
+	if _, uploading := s.LogStatus(); !uploading {
 		return
 	}
 	needed := s.uploader.needsBase() || level > s.baseLevel
@@ -490,17 +502,29 @@ func (s *Schedule) describe(saved replay.Snapshot) replica.SavedSnapshot {
 	}
 }
 
-func (s *Schedule) catalog(
-	ctx context.Context, list func(context.Context, backup.Storage) (replay.Catalog, error),
-) (catalog replay.Catalog, err error) {
-	err = s.withStorage(ctx, func(storage backup.Storage) (err error) {
-		catalog, err = list(ctx, storage)
-		return err
-	})
-	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // the first snapshot creates the directory
+// catalog lists the location. It returns when ctx is done, even if a system call does not.
+func (s *Schedule) catalog(ctx context.Context, list func(context.Context, backup.Storage) (replay.Catalog, error)) (replay.Catalog, error) {
+	if err := s.listings.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	return catalog, err
+	var catalog replay.Catalog
+	done := make(chan error, 1)
+	go func() {
+		defer s.listings.Release(1)
+		done <- s.withStorage(ctx, func(storage backup.Storage) (err error) {
+			catalog, err = list(ctx, storage)
+			return err
+		})
+	}()
+	select {
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%s has not responded: %w", s.cfg.Location, context.Cause(ctx))
+	case err := <-done:
+		if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) {
+			return nil, nil // the first snapshot creates the directory
+		}
+		return catalog, err
+	}
 }
 
 // List lists the location. The result has the newest MaxListed snapshots or ranges of each lineage.

@@ -233,10 +233,3 @@ func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) er
 	}
 	return nil
 }
-
-// ClusterFeatureLevel returns the applied feature level. It is cheaper than a view.
-func (r *Replica) ClusterFeatureLevel() int {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	return r.state.kernel.ClusterFeatureLevel()
-}

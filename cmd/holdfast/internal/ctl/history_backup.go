@@ -199,10 +199,11 @@ func (h *backupHistory) deletionHint(r inspect.Revision) string {
 
 	load = newCommandLine(h.cmd, "import").copy("match")
 	prefix, _, _ := strings.Cut(string(r.Prefix), "\x00")
-	if prefix != "" {
+	if strings.Trim(prefix, "/") != "" {
 		load.add("prefix", prefix)
-	} else if !h.cmd.IsSet("match") {
-		load.add("match", "**")
+	} else if !h.cmd.IsSet("match") { // never suggest rolling back the whole store
+		return "  To restore the deleted keys, select them with one or more patterns:\n" +
+			importLines(h.from, r.Revision-1, load.add("match", "PATTERN"))
 	}
 	return fmt.Sprintf("  To restore the keys under %q, which also undoes their later changes, run:\n%s",
 		prefix, importLines(h.from, r.Revision-1, load))
@@ -262,7 +263,7 @@ func (h *backupHistory) warnings(start replay.Target) (warnings []string) {
 	if start.Time.IsZero() {
 		beginsLater = first.Revision > start.Revision
 	}
-	if beginsLater && hasStart(h.cmd) {
+	if beginsLater && first.Revision > 1 && hasStart(h.cmd) {
 		add("the backup begins at %v; the changes up to that point are not listed", first)
 	}
 	for _, gap := range h.gaps {

@@ -30,7 +30,8 @@ func TestDeletionHintSelectsTheDeletedKeys(t *testing.T) {
 		"/a/1 /b/1":             "--match /a/1 --match /b/1",
 		"/a/* /a/1":             "--prefix /a/",
 		"/a\x001 /a\x002":       "--prefix /a",
-		"a b c d e f g h i j k": "--match '**'",
+		"a b c d e f g h i j k": "--match PATTERN",
+		"/a/* /b/1":             "--match PATTERN",
 	} {
 		var events []mvcc.Event
 		for key := range strings.FieldsSeq(keys) {

@@ -76,6 +76,12 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 		cmdline.Warn(cmd, "the snapshot has revision %d, because the next log entry advanced the store past revision %d in one step; "+
 			"that entry holds concurrent writes or a restore, and cannot be split", result.Point.Revision, target.Revision)
 	}
+	sharesRevision := func(f replay.LogFile) bool {
+		return f.Last.Revision == target.Revision && f.Last.Index > result.Point.Index
+	}
+	if slices.ContainsFunc(from.lineage.Logs, sharesRevision) {
+		cmdline.Warn(cmd, "revision %d lasted longer than the usable log, so later changes to v2 keys, leases and users are missing", target.Revision)
+	}
 	if later, found := from.lineage.LaterThanEnd(); found && !cmd.IsSet("at") {
 		cmdline.Warn(cmd, "the snapshot may be missing recent writes: %s has a lower log index but a later time; "+
 			"either a clock was wrong, or that file comes from a copy of the cluster or from disks that were rolled back", later.Name())
