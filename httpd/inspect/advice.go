@@ -33,6 +33,9 @@ func (a backupAdvice) String() string {
 	if ambiguous {
 		text.WriteString(`that time is ambiguous, because a clock was wrong, so prefer a revision from "holdfast history --from" or "holdfast snapshot list"; `)
 	}
+	if a.importFlags == placeholderFlags {
+		text.WriteString(`replace PATTERN below with the keys to restore, such as '/app/**' ("holdfast history --from" lists them); `)
+	}
 	importCommand := "holdfast import --v3 " + a.importFlags
 	if source == nil {
 		text.WriteString(`no backup from that point or earlier was found for this cluster (see "holdfast snapshot list"); `)

@@ -78,6 +78,9 @@ func parseRevertQuery(ctx *fasthttp.RequestCtx) (revertQuery, error) {
 	return query, p.End()
 }
 
+// placeholderFlags replaces a selection that "holdfast import" cannot express.
+const placeholderFlags = "--match PATTERN"
+
 // importFlags returns the flags of "holdfast import" that select the same keys as a request, or a placeholder if there are
 // none.
 func importFlags(p *httpd.Parameters) string {
@@ -98,7 +101,7 @@ func importFlags(p *httpd.Parameters) string {
 		add("--match", p.List("match")...)
 	}
 	if !expressible || len(flags) == 0 {
-		return "--match PATTERN"
+		return placeholderFlags
 	}
 	return strings.Join(flags, " ")
 }

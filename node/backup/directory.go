@@ -290,6 +290,9 @@ func describeFile(files fs.FS, name string, walkErr error) File {
 	if err != nil {
 		return File{Name: name, Err: err}
 	}
+	if !info.Mode().IsRegular() { // opening a FIFO would block
+		return File{Name: name, Err: fmt.Errorf("not a regular file: %w", fs.ErrNotExist)}
+	}
 	return File{Name: name, Size: info.Size(), Modified: info.ModTime()}
 }
 

@@ -48,7 +48,7 @@ func (e *UnrecoverableError) Error() string {
 	case e.Before == nil:
 		reason = "no snapshot precedes it"
 	case e.After == nil && !e.Target.isEnd():
-		reason = "the backup does not reach it"
+		reason = "the backup does not reach it, because the cluster was idle or its later writes are missing"
 	}
 	text := fmt.Sprintf("cannot recover %v: %s", e.Target, reason)
 	if e.Before != nil {

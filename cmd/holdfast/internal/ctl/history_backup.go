@@ -194,7 +194,7 @@ func (h *backupHistory) deletionHint(r inspect.Revision) string {
 		}
 	}
 	if isExact {
-		return "  To restore the deleted keys, run:\n" + importLines(h.from, r.Revision-1, load)
+		return "  To restore the deleted keys, which overwrites any that were created again, run:\n" + importLines(h.from, r.Revision-1, load)
 	}
 
 	load = newCommandLine(h.cmd, "import").copy("match")
@@ -228,7 +228,7 @@ func (h *backupHistory) print() error {
 		if err := h.output.writeTo(w, ""); err != nil {
 			return err
 		}
-		return write(w, fmt.Appendf(nil, "%sSearched the backup of lineage %s after %v, up to %v.\n",
+		return write(w, fmt.Appendf(nil, "%sSearched the v3 changes in the backup of lineage %s after %v, up to %v.\n",
 			describeOmitted(h.output.size == 0, h.oneKey, h.more), h.from.lineage.Name, h.read.First, h.read.Last))
 	}
 

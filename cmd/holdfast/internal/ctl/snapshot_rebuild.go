@@ -82,6 +82,9 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 	if slices.ContainsFunc(from.lineage.Logs, sharesRevision) {
 		cmdline.Warn(cmd, "revision %d lasted longer than the usable log, so later changes to v2 keys, leases and users are missing", target.Revision)
 	}
+	if len(from.lineage.Logs) == 0 && !cmd.IsSet("at") {
+		cmdline.Warn(cmd, "the location has no log files in log-%s, so the result omits any writes after its newest snapshot", from.lineage.Name)
+	}
 	if later, found := from.lineage.LaterThanEnd(); found && !cmd.IsSet("at") {
 		cmdline.Warn(cmd, "the snapshot may be missing recent writes: %s has a lower log index but a later time; "+
 			"either a clock was wrong, or that file comes from a copy of the cluster or from disks that were rolled back", later.Name())
