@@ -107,7 +107,7 @@ func (s *scenario) chooseCore(voters []*machine) []*machine {
 	})
 	for _, class := range []fault.Class{fault.Degradation, fault.Disruption} {
 		for _, f := range s.nemesis.active {
-			if f.spec.Class == class && f.Action != fault.DNSOutage {
+			if f.spec.Class == class && f.Action != fault.DNSOutage && f.Action != fault.Location {
 				order = slices.Insert(order, 0, f.target)
 			}
 		}
@@ -158,7 +158,7 @@ func (c *core) suffersFrom(f *injection) bool {
 		return !f.beganHealthy || slices.ContainsFunc(c.members, func(m *machine) bool {
 			return m.proc == nil || !m.proc.applied || m.proc.firstAppliedAt > f.began-int64(time.Second)
 		})
-	case f.Action == fault.Partition && f.Variant != fault.Clients:
+	case f.Action == fault.Partition && f.Variant != fault.Clients, f.Action == fault.Location:
 		return false
 	case f.affectsOneLink():
 		return c.has(f.target) && c.has(f.peer)

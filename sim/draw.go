@@ -24,6 +24,7 @@ const (
 
 	forCapacity   purpose = "capacity"   // the capacity of a member; entity: machine and incarnation
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter
+	forTotalLoss  purpose = "total-loss" // seed of the world in which a backup is restored
 	forInterrupts purpose = "interrupts" // goroutine interrupt points; entity: machine and incarnation
 )
 

@@ -27,6 +27,8 @@ type machine struct {
 	proc *process // nil if no process is running
 	// mayExit is set for clients and operators, which are expected to exit with status 0.
 	mayExit bool
+	// replaysLog is set for a drill that applies the members' entries, whose results depend on the limits of the kernel.
+	replaysLog bool
 	// foreignProcess is set while the machine runs a process from another cluster. See runForeign.
 	foreignProcess *foreignProcess
 	configurations ownConfigurations
@@ -104,6 +106,7 @@ func (m *machine) environment() (env []string) {
 	set(member && !p.NoDelays, build.DelayEnv, d.delays(who))
 	set(member && !p.NoDelays && p.Preempts, build.InterruptsEnv, d.interrupts(who, p.PreemptsOften))
 	set(member, limits.Variable, limits.Encode(p.Limits))
+	set(m.replaysLog, limits.Variable, limits.Encode(p.KernelLimits()))
 	set(member && p.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	overrides := note.Overrides{}
 	if member && p.MinCapacityBytes > 0 {

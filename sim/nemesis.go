@@ -85,6 +85,7 @@ func actionOf(name fault.Action) action {
 		fault.ClockRate:        clockRate,
 		fault.ClockStall:       clockStall,
 		fault.ClockStep:        clockStep,
+		fault.Location:         locationFault,
 		fault.StaleLeader:      ifRunning(staleLeader),
 		fault.ShortLeaderships: shortLeaderships,
 		fault.Impostor:         ifRunning(impostor),
@@ -361,7 +362,7 @@ func (n *nemesis) allRegistered() bool {
 }
 
 func (f *injection) mayPreventElection() bool {
-	harmless := []fault.Action{fault.ClockStep, fault.ClockRate, fault.Recover, fault.Restore, fault.SplitBrain}
+	harmless := []fault.Action{fault.ClockStep, fault.ClockRate, fault.Location, fault.Recover, fault.Restore, fault.SplitBrain}
 	return !slices.Contains(harmless, f.Action)
 }
 

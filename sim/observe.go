@@ -50,6 +50,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 		err = w.notedCommit(p, b)
 	case note.Stamps:
 		err = w.notedStamps(p, b)
+	case note.Reached:
+		w.location.checker.observe(decodeNote[note.Position](p.m, b))
 	case note.Vote:
 		err = w.notedVote(p, string(b))
 	case note.Probe:
@@ -178,6 +180,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	p.noteCommitted(c.LogIndex)
 	if c.Restored {
 		p.durable.settle(c.LogIndex)
+		w.installed = max(w.installed, c.LogIndex)
 		p.m.configurations.restored(c.LogIndex, c.Life)
 		w.onTransition(p.m)
 		w.onEvent(fault.Install, p.m)

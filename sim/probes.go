@@ -66,6 +66,12 @@ const (
 	probeImportPartial       = "import stopped after some keys"
 	probeRevertNoSpace       = "revert rejected at the quota"
 	probeRevertCompacted     = "revert rejected because its preview was compacted"
+	probeTimelyUpload        = "write recoverable within two log intervals"
+	probePruned              = "log file pruned"
+	probeExtraBase           = "extra snapshot after a gap in the backup"
+	probeBaseInRestore       = "base saved during a restore"
+	probeRebuiltTime         = "state rebuilt for a time"
+	probeTotalLoss           = "cluster restored after a total loss"
 )
 
 // Probes returns the names of the member and host probes in display order. A probe that a sweep never reaches indicates
@@ -87,7 +93,8 @@ func Probes() []string {
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
 		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside,
 		probeRevert, probeImport, probeRepairSkipped, probeRepairConflict, probeRepairLeased, probeRevertResumed,
-		probeImportResumed, probeImportPartial, probeRevertNoSpace, probeRevertCompacted)
+		probeImportResumed, probeImportPartial, probeRevertNoSpace, probeRevertCompacted,
+		probeTimelyUpload, probePruned, probeExtraBase, probeBaseInRestore, probeRebuiltTime, probeTotalLoss)
 }
 
 // LimitProbes returns the names of the probes for the store's limits. See package limits.

@@ -69,10 +69,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}
-	err = w.Run(limit, func() bool {
+	interrupted := func() bool {
 		w.stopped = o.UntilStep > 0 && t.Steps() >= o.UntilStep
-		return w.stopped || t.Diverged() != nil || len(w.crashes)+len(w.violations) > 0 || s.finish()
-	})
+		return w.stopped || t.Diverged() != nil || len(w.crashes)+len(w.violations) > 0
+	}
+	err = w.Run(limit, func() bool { return interrupted() || s.finish() })
 	if w.stopped {
 		w.logState()
 	}
@@ -81,6 +82,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		w.memberRequests = nil // incomplete, because an operator is still running
 	}
 	w.Close()
+	if err == nil && w.location != nil && w.location.checker.done && !interrupted() {
+		err = w.location.runTotalLoss(ctx, o, t, interrupted)
+	}
 	err = errors.Join(err, t.Close())
 	stats := w.Stats()
 	w.counts.Turns = stats.Turns

@@ -87,6 +87,9 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	s.addOperators()
 	s.outsider = w.add(&machine{Machine: engine.Machine{Name: outsiderName, IP: outsiderNetwork + "1"}, mayExit: true})
 	s.monitor = w.add(&machine{Machine: engine.Machine{Name: "p1", IP: "10.0.1.8"}, mayExit: true})
+	if w.plan.Knobs.Schedule.Enabled() && !w.toys {
+		w.location = newLocation(s)
+	}
 
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
@@ -226,6 +229,9 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	w.outageAtEnd(m, e)
 	w.silence(m.Name, "")
 	m.cond.stopRequested = 0
+	if m == s.client && w.location != nil {
+		w.location.checker.awaitLastWrite()
+	}
 	switch {
 	case m == s.client || m == s.monitor || slices.Contains(s.operators, m):
 		if stoppedMonitor := m == s.monitor && e.Killed; !stoppedMonitor && (e.Killed || e.Code != 0) {

@@ -69,6 +69,8 @@ func (s *scenario) finish() bool {
 		return false
 	case s.rotation != nil && len(s.rotation.remaining) > 0:
 		return false
+	case s.w.location != nil && !s.w.location.checker.done:
+		return false
 	case !s.readyForReadBack():
 		return s.w.Now() >= s.settleDeadline()
 	case s.w.plan.RotatesLeader && !s.w.toys && s.rotation == nil:

@@ -29,6 +29,9 @@ type stream struct {
 const longUnread = 1_000_000_000
 
 func (w *world) tap(dialer, listener *engine.Machine) (engine.Tap, engine.Tap) {
+	if w.location != nil && listener == &w.location.relay.Machine {
+		return nil, nil
+	}
 	out := &stream{from: w.machines[dialer.Index], to: w.machines[listener.Index]}
 	out.back = &stream{from: out.to, to: out.from, back: out, responses: out.from.mayExit}
 	return out, out.back

@@ -28,6 +28,7 @@ type world struct {
 	recording *Recording // optional
 	leader    *machine   // leader of the highest term; nil after it steps down or exits
 	applied   uint64     // the highest log index that any member has applied
+	installed uint64     // the highest log index at which any member has loaded a Raft snapshot
 
 	commits []jepsen.Commit // reported by members, in time order except for small skews within a turn
 	roles   []jepsen.Role
@@ -50,6 +51,7 @@ type world struct {
 
 	formation *formation // nil if the cluster is static
 	core      *core      // nil unless liveness mode has chosen a core
+	location  *location  // nil if the members have no snapshot location
 	// dnsOutages counts the active DNS outages of each variant.
 	dnsOutages map[fault.Variant]int
 

@@ -41,6 +41,9 @@ const (
 // GradualSlowdown makes one resource of the target slower and slower.
 const GradualSlowdown Action = "gradual-slowdown"
 
+// Location makes the snapshot location misbehave.
+const Location Action = "location"
+
 // Actions on a clock.
 const (
 	ClockRate  Action = "clock-rate"
@@ -136,6 +139,16 @@ const (
 	WipeID         Variant = "wipe-id"
 	WipeAndJoin    Variant = "wipe-and-join"    // the member restarts as a new member of an existing cluster
 	WipeAndMislist Variant = "wipe-and-mislist" // the member restarts with an incomplete initial cluster
+)
+
+// Variants of Location. Errors, LostResponses and LateWrites affect a random share of the requests.
+const (
+	Hang          Variant = "hang"        // requests are executed when the fault ends, even if they have timed out
+	Unreachable   Variant = "unreachable" // cuts the target off from the location
+	Errors        Variant = "errors"
+	LostResponses Variant = "lost-responses"
+	LateWrites    Variant = "late-writes" // uploads and deletions fail, but take effect when the fault ends
+	LostFile      Variant = "lost-file"   // deletes a snapshot or a log file
 )
 
 // Variants of StaleLeader.

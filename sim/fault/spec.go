@@ -69,6 +69,8 @@ const (
 	Restores     Requirement = "restores"
 	Backups      Requirement = "backups"
 	Users        Requirement = "users"
+
+	SnapshotLocation Requirement = "a snapshot location"
 )
 
 var (
@@ -263,6 +265,14 @@ var specs = []Spec{
 	{Action: ClockRate, Class: Degradation, Shortest: time.Second, Longest: 10 * time.Second, Exclusive: true},
 	{Action: ClockStall, Class: Degradation, Shortest: 50 * time.Millisecond, Longest: 2 * time.Second, Instant: true},
 	{Action: ClockStep, Class: Degradation},
+	{
+		Action:   Location,
+		Class:    Degradation,
+		Variants: []Variant{Hang, Unreachable, Errors, LostResponses, LateWrites, LostFile},
+		Shortest: time.Second,
+		Longest:  8 * time.Second,
+		Needs:    SnapshotLocation,
+	},
 
 	{Action: TransferLeader, Class: Maintenance, Causes: []Event{Vote, Elected}},
 	{

@@ -8,6 +8,8 @@
 //	guest node FLAGS KNOBS
 //	guest recover DRILL KNOBS
 //	guest restore DRILL KNOBS
+//	guest total-loss LINEAGE KNOBS
+//	guest location
 //	guest client CONFIG
 //	guest operator TASK
 package main

@@ -41,6 +41,7 @@ func member(args []string) error {
 		return fmt.Errorf("guest: member: %w", err)
 	}
 	run := configure(args[0], args[1], knobs, transport.TCP())
+	enableBackup(run, knobs.Schedule, callLocation)
 	if knobs.PeerDomain != "" {
 		run.PeerURLs = []string{"http://" + args[0] + knobs.PeerDomain + ":2380"}
 	}
@@ -118,6 +119,9 @@ func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.RunC
 	if run.Node == nil {
 		run.Node = node.New(cfg)
 	}
+	if o, ok := cfg.Replica.Observer.(*observer); ok && cfg.Schedule.Location != "" {
+		o.backup.node = run.Node
+	}
 	run.Server = httpd.New(run.Node, httpd.Config{Network: cfg.Network, Log: cfg.Log.Module("httpd")})
 	run.ClientPorts = func() ([]net.Listener, error) {
 		l, err := cfg.Network.Listen(ip + ":2379")
@@ -167,6 +171,7 @@ type observer struct {
 	access *access.Access  // last reported users and roles; nil before the first report
 	shadow shadowChecker
 	stamps stampReporter
+	backup backupReporter
 }
 
 // Applied implements node.Observer.
@@ -196,6 +201,7 @@ func (o *observer) Applied(a node.AppliedState) {
 	})
 	note.SendBytes(note.Commit, o.buffer)
 	o.stamps.applied(a)
+	o.backup.applied(a)
 	if err := errors.Join(o.shadow.applied(a), checkQuota(a)); err != nil {
 		panic(fmt.Errorf("log index %d: %w", a.Index, err))
 	}

@@ -27,6 +27,7 @@ func gossipNode(args []string) error {
 		return fmt.Errorf("guest: node: %w", err)
 	}
 	cfg := configure(flags.Name, flags.IP, knobs, transport.TCP())
+	enableBackup(cfg, knobs.Schedule, callLocation)
 	cfg.Mode = node.ModeServer
 	cfg.PeerURLs = []string{"http://" + flags.Advertise + ":2380"}
 	cfg.LookupHost = net.DefaultResolver.LookupHost

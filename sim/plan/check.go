@@ -11,6 +11,7 @@ import (
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/schedule"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -93,6 +94,10 @@ func (p *Plan) CheckFault(f *fault.Fault) error {
 func (p *Plan) bounds() []bound {
 	k := &p.Knobs
 	pointsLimit := min(p.Priorities.Steps, maxPoints) // 0 if priorities are disabled
+	var minInterval int64
+	if k.Schedule.Enabled() {
+		minInterval = int64(schedule.MinInterval)
+	}
 	return []bound{
 		{name: "nodes", is: int64(p.Nodes), lo: MinNodes, hi: MaxNodes},
 		{name: "spares", is: int64(p.Spares), hi: int64(MaxNodes - p.Nodes)},
@@ -136,6 +141,9 @@ func (p *Plan) bounds() []bound {
 		{name: "knobs.trailing_bytes", is: signed(k.TrailingBytes), lo: 1, hi: disk.MaxBytes},
 		{name: "knobs.snapshot_check", is: int64(k.SnapshotCheck), lo: minPlanTick, hi: maxPlanTick},
 		{name: "knobs.segment_bytes", is: int64(k.SegmentBytes), lo: 1, hi: disk.MaxBytes},
+		{name: "knobs.schedule.interval", is: int64(k.Schedule.Interval), lo: minInterval, hi: maxPlanTick},
+		{name: "knobs.schedule.log_interval", is: int64(k.Schedule.LogInterval), lo: minInterval, hi: maxPlanTick},
+		{name: "knobs.schedule.retain", is: int64(k.Schedule.Retain), hi: maxOperations},
 		{name: "priorities.steps", is: p.Priorities.Steps, hi: maxSteps},
 		{name: "priorities.points", is: p.Priorities.Points, hi: pointsLimit},
 	}

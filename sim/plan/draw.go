@@ -36,6 +36,7 @@ func Draw(o Options) Plan {
 	p.drawLog(s)
 	p.drawLimits(s)
 	p.drawStore(s)
+	p.drawBackup(&o)
 	if o.Faults == nil && !o.idle() {
 		p.drawSlowdown(s, kind.slowdownPercent)
 	}

@@ -44,6 +44,7 @@ func (o *Options) checkHarmless() error {
 func drawHarmlessRun(o Options) Plan {
 	p := drawDefaultRun(o, []int{1, 3, 3, 5}, []string{"ttl", "watch", etcdv3.LeaseWorkload, etcdv3.WatchWorkload})
 	p.HarmlessRun = true
+	p.drawBackup(&o)
 	p.TimeoutNanos = int64(3 * longestSharedStall)
 	return p
 }

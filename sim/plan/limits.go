@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"holdfast/sim/fault"
 	"holdfast/sim/limits"
@@ -54,6 +55,11 @@ func (p *Plan) Limit(name string) int64 {
 		return p.Limits[i].Value
 	}
 	return 0
+}
+
+// KernelLimits returns the plan's overrides for the limits of the state machine.
+func (p *Plan) KernelLimits() []limits.Value {
+	return slices.DeleteFunc(slices.Clone(p.Limits), func(v limits.Value) bool { return !strings.HasPrefix(v.Limit, "kernel") })
 }
 
 // setLimit overrides the named limit, replacing any previous override.

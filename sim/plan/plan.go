@@ -140,6 +140,8 @@ func (p *Plan) provides(needs fault.Requirement) bool {
 		return p.Backups
 	case fault.Users:
 		return p.HasUsers()
+	case fault.SnapshotLocation:
+		return p.Knobs.Schedule.Enabled()
 	}
 	return true
 }
@@ -259,6 +261,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Backups {
 		lines = append(lines, "clients back up and restore tables")
+	}
+	if s := k.Schedule; s.Enabled() {
+		lines = append(lines, fmt.Sprintf("snapshot-interval=%v snapshot-log-interval=%v snapshot-retain=%d", s.Interval, s.LogInterval, s.Retain))
 	}
 	if p.ClientWindow > 0 {
 		lines = append(lines, fmt.Sprintf("client-window=%d bytes", p.ClientWindow))

@@ -60,6 +60,7 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 	}
 	if p.HarmlessRun {
 		sc.addHarmlessFaults(o.Faults)
+		sc.addLocationFaults(o.Faults)
 		return sc.faults
 	}
 	degradeUntil := time.Duration(p.QuietAtNanos)
@@ -80,6 +81,7 @@ func Schedule(o Options, p *Plan) []fault.Fault {
 	sc.addEpisodes(cmp.Or(o.Pace, logUniform(s.stream("gaps"), kind.longestGap/4, kind.longestGap)), kind.membershipPercent)
 	pace := logUniform(s.stream("degradations"), kind.longestDegradationGap/5, kind.longestDegradationGap)
 	sc.addDegradations(cmp.Or(o.Pace, pace), degradeUntil)
+	sc.addLocationFaults(o.Faults)
 	return sc.faults
 }
 
@@ -139,6 +141,7 @@ func drawActionNames(s seed, p *Plan) []string {
 	for _, spec := range fault.Specs() {
 		name := string(spec.Action)
 		switch {
+		case spec.Action == fault.Location: // see addLocationFaults
 		case !p.provides(spec.Needs) || !s.enables("action "+name, enabledPercent(spec)):
 		case spec.Action == fault.TransferLeader:
 			// A transfer is quick, and a member that leads again exposes the state that it has kept from its earlier term.

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/sim"
 	"holdfast/sim/fault"
+	"holdfast/sim/internal/note"
 	"holdfast/sim/plan"
 )
 
@@ -53,6 +54,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.LongestValues = false },
 		func(p *plan.Plan) { p.Restores = false },
 		func(p *plan.Plan) { p.Backups = false },
+		func(p *plan.Plan) { p.Knobs.Schedule = note.Schedule{} },
 		func(p *plan.Plan) { p.ClientWindow = 0 },
 		func(p *plan.Plan) { p.RoundNanos = 0 },
 		func(p *plan.Plan) { p.AimedRequests = false },
@@ -60,6 +62,9 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 	} {
 		c := clone(d)
 		change(&c.Plan)
+		if !c.Plan.Knobs.Schedule.Enabled() {
+			c.Faults = slices.DeleteFunc(c.Faults, func(f fault.Fault) bool { return f.Action == fault.Location })
+		}
 		if !reflect.DeepEqual(c.Plan, d.Plan) {
 			out = append(out, c)
 		}

@@ -55,6 +55,12 @@ const (
 	Progress Kind = 24
 	// Interruptible reports that a drill begins a step that is worth interrupting.
 	Interruptible Kind = 25
+	// ObjectRequest carries an encoded objects.Request. The host responds on standard input, unless the response is lost.
+	ObjectRequest Kind = 26
+	// Reached reports the JSON-encoded [Position] of the process's last Commit, in a run with a snapshot location.
+	Reached Kind = 27
+	// Rebuilt reports a JSON-encoded [Replay].
+	Rebuilt Kind = 28
 )
 
 // StateInterval is the number of log entries between State notes.

@@ -36,6 +36,8 @@ type Knobs struct {
 	// The retention of the v3 history. If both fields are 0, the members use the default.
 	RetentionTime      time.Duration `json:"retention_time,omitempty"`
 	RetentionRevisions int64         `json:"retention_revisions,omitempty"`
+
+	Schedule Schedule `json:"schedule,omitzero"`
 }
 
 // Retention returns the retention of the v3 history.

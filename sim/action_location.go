@@ -1,0 +1,206 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"holdfast/jepsen/anomaly"
+	"holdfast/node/replay"
+	"holdfast/sim/engine"
+	"holdfast/sim/fault"
+	"holdfast/sim/internal/note"
+	"holdfast/sim/internal/objects"
+)
+
+// location is the snapshot location. All nodes on the simulated network share it, including those of other clusters.
+type location struct {
+	s     *scenario
+	relay *machine
+	// files holds the current objects, and archive every object that was ever stored.
+	files, archive objects.Store
+	requests       uint64
+	// late holds the requests that have failed, but will be executed.
+	late    []objects.Request
+	checker *backupChecker
+}
+
+// foreignFiles are in the location from the start. They belong to an earlier lineage, and to other people.
+var foreignFiles = []string{
+	"holdfast-20300101T000000.000Z-r1-i2-0badcafe.snap",
+	"holdfast-20300101T010000.000Z-r9-i90000-0badcafe.snap",
+	"log-0badcafe/000000000003-000000000004-r2-20300101T000010.000Z.log",
+	"holdfast-manual.snap",
+	"log-shipper/1.log",
+}
+
+func newLocation(s *scenario) *location {
+	w := s.w
+	l := &location{s: s, files: objects.Store{}}
+	for _, name := range foreignFiles {
+		l.files[name] = []byte("foreign")
+	}
+	l.archive = maps.Clone(l.files)
+	l.checker = newBackupChecker(l)
+	l.relay = w.add(&machine{Machine: engine.Machine{Name: "s3", IP: objects.IP, Args: []string{"location"}}, mayExit: true})
+	w.At(0, func() {
+		l.relay.start()
+		l.attach(l.relay.proc)
+		l.checker.poll()
+	})
+	return l
+}
+
+// attach handles the notes of a process that has direct access to the location.
+func (l *location) attach(p *process) {
+	p.onNote = func(kind note.Kind, data []byte) {
+		switch kind {
+		case note.ObjectRequest:
+			p.Input(l.serve(objects.ParseRequest(data)))
+		case note.Rebuilt:
+			l.checker.checkReplay(decodeNote[note.Replay](l.relay, data))
+		}
+	}
+}
+
+// serve returns the response to a request, or "" if it is lost.
+func (l *location) serve(r objects.Request) string {
+	if r.Client == objects.Archivist {
+		return l.archive.Serve(r)
+	}
+	l.checker.checkRequest(r)
+	l.requests++
+	for _, f := range l.s.nemesis.active {
+		if f.Action != fault.Location || f.chance(l.requests)%4 > f.chance(0)%4 {
+			continue
+		}
+		switch {
+		case f.Variant == fault.Errors:
+			return objects.Unavailable
+		case f.Variant == fault.LostResponses:
+			l.execute(r)
+			return ""
+		case f.Variant == fault.LateWrites && r.Writes():
+			l.late = append(l.late, r)
+			return objects.Unavailable
+		}
+	}
+	return l.execute(r)
+}
+
+func (l *location) execute(r objects.Request) string {
+	response := l.files.Serve(r)
+	if r.Method == objects.Put {
+		l.archive.Serve(r)
+	}
+	if r.Writes() && response == objects.OK {
+		l.s.w.log(l.relay.Name, string(r.Method), r.Name+" by "+r.Machine())
+		l.checker.executed(r)
+	}
+	return response
+}
+
+// listLineage lists the files of a lineage with the production code.
+func listLineage(store objects.Store, name string) *replay.Lineage {
+	serve := func(_ context.Context, request []byte) ([]byte, error) {
+		return []byte(store.Serve(objects.ParseRequest(request))), nil
+	}
+	lineage, err := replay.ListLineage(context.Background(), &objects.Client{RoundTrip: serve}, name)
+	if err != nil {
+		panic(err) // cannot fail: no faults apply
+	}
+	return lineage
+}
+
+func locationFault(n *nemesis, f *injection) (string, func()) {
+	l := n.s.w.location
+	if l == nil {
+		return "", nil
+	}
+	switch f.Variant {
+	case fault.Hang:
+		l.hang(f)
+		return "the snapshot location hangs", nil
+	case fault.Unreachable:
+		relay := []*machine{l.relay}
+		n.cutFrom(relay, f.target, true)
+		return f.target.Name + " is cut off from the snapshot location", func() { n.cutFrom(relay, f.target, false) }
+	case fault.LostResponses:
+		return "responses of the snapshot location are lost", nil
+	case fault.LateWrites:
+		return "writes to the snapshot location fail, but take effect later", l.executeLate
+	case fault.LostFile:
+		return l.loseFile(f), nil
+	}
+	return "requests to the snapshot location fail", nil
+}
+
+// hang pauses the relay for as long as a fault is active, which liveness mode can prolong.
+func (l *location) hang(f *injection) {
+	l.relay.Pause(int64(2 * backupPollInterval))
+	l.s.w.after(backupPollInterval, func() {
+		if slices.Contains(l.s.nemesis.active, f) {
+			l.hang(f)
+		}
+	})
+}
+
+func (l *location) executeLate() {
+	for _, r := range l.late {
+		l.executeUnnoticed(r)
+	}
+	l.late = nil
+}
+
+// executeUnnoticed makes a change that the leader need not notice before its next snapshot.
+func (l *location) executeUnnoticed(r objects.Request) {
+	l.checker.unnoticedAt = l.s.w.applied
+	l.execute(r)
+}
+
+func (l *location) loseFile(f *injection) (effect string) {
+	lineage := l.checker.lineage()
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.files)), func(name string) bool { return !strings.Contains(name, lineage) })
+	if lineage == "" || len(names) == 0 {
+		return ""
+	}
+	name := names[f.chance(0)%uint64(len(names))]
+	l.executeUnnoticed(objects.Request{Client: "a fault", Method: objects.Delete, Name: name})
+	return "the snapshot location loses " + name
+}
+
+// runTotalLoss runs the drill in sim/guest/total_loss.go. It creates an empty world, so that nothing but the location
+// remains of the cluster, whose world must be closed.
+func (l *location) runTotalLoss(ctx context.Context, o Options, t *engine.Tracer, interrupted func() bool) error {
+	w := l.s.w
+	o.Seed = w.draws.at(forTotalLoss, 0, 0) // the same seed could draw the same lineage again
+	empty := newWorld(ctx, &o, w.plan, t)
+	defer empty.Close()
+	empty.covered = w.covered
+	empty.mutants = w.mutants
+	m := empty.add(&machine{
+		Machine:    engine.Machine{Name: drillName, Args: []string{"total-loss", l.checker.lineage(), w.plan.Knobs.Arg()}},
+		mayExit:    true,
+		replaysLog: true,
+	})
+	var exit *engine.Exit
+	empty.onEnd = func(_ *machine, e engine.Exit) { exit = &e }
+	empty.At(w.Now(), func() {
+		w.log("all", "total-loss", "all disks are lost, and "+m.Name+" restores the cluster from the snapshot location")
+		m.start()
+		l.attach(m.proc)
+	})
+	err := empty.Run(w.Now()+int64(w.plan.RecoveryLimit()), func() bool { return interrupted() || exit != nil })
+	switch {
+	case err != nil || interrupted():
+	case exit == nil:
+		w.violate(anomaly.Unavailability, m, "%s has not restored the cluster after %v", m.Name, w.plan.RecoveryLimit())
+	case exit.Code != 0:
+		w.violate(anomaly.LostBackup, m, "%s cannot recover from the snapshot location: %s",
+			m.Name, exitMessage(append([]string{exit.Text}, m.Output()...)))
+	default:
+		w.reached(probeTotalLoss)
+	}
+	return err
+}
