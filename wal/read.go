@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sort"
 
 	"github.com/hashicorp/raft"
@@ -115,7 +116,7 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 			return nil
 		}
 
-		entries, err := readEntries(l.dir, l.key, index, onDisk)
+		entries, err := readEntries(l.dir, l.key, index, onDisk, nil)
 		// A concurrent truncation can invalidate the data or cause the error. In that case nothing is cached, and the
 		// read is retried, at most once per truncation.
 		notTruncated := l.cacheEntries(entries, onDisk.truncations)
@@ -127,6 +128,35 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 			return fmt.Errorf("read entry %d: %w", index, err)
 		}
 	}
+}
+
+// ReadRange calls visit with consecutive batches of the durable entries from first to last, inclusive, and stops at the first
+// error. It bypasses the cache and reuses a buffer, so a batch is valid only during the call. The log must not be truncated
+// meanwhile. The error wraps raft.ErrLogNotFound if an entry is missing, or a *CorruptionError.
+func (l *Log) ReadRange(first, last uint64, visit func([]raft.Log) error) error {
+	var buf []byte
+	for index := first; index <= last; {
+		l.mu.RLock()
+		seg, position := find(l.segments, index)
+		if seg == nil {
+			l.mu.RUnlock()
+			return fmt.Errorf("read entry %d: %w", index, raft.ErrLogNotFound)
+		}
+		onDisk := seg.rangeOf(position, readAheadBytes, l.truncations)
+		l.mu.RUnlock()
+
+		buf = slices.Grow(buf, int(onDisk.end-onDisk.off))
+		entries, err := readEntries(l.dir, l.key, index, onDisk, buf)
+		if err != nil {
+			return fmt.Errorf("read entry %d: %w", index, err)
+		}
+		count := min(uint64(len(entries)), last-index+1)
+		if err := visit(entries[:count]); err != nil {
+			return err
+		}
+		index += count
+	}
+	return nil
 }
 
 // cacheEntries caches entries unless the log was truncated after they were located, and reports whether it cached them.
@@ -144,15 +174,16 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 }
 
 // readEntries reads the entries in a range, which begins with the entry at index. It holds no lock, and opens the file
-// on each call; the read-ahead amortizes that cost.
-func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]raft.Log, error) {
+// on each call; the read-ahead amortizes that cost. The entries point into buf if it is large enough.
+func readEntries(dir string, key frameKey, index uint64, onDisk diskRange, buf []byte) ([]raft.Log, error) {
 	f, err := os.Open(segmentPath(dir, onDisk.segment))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 
-	buf := make([]byte, onDisk.end-onDisk.off)
+	size := int(onDisk.end - onDisk.off)
+	buf = slices.Grow(buf[:0], size)[:size]
 	if _, err := f.ReadAt(buf, onDisk.off); err != nil {
 		if err == io.EOF {
 			err = &CorruptionError{File: f.Name(), Offset: onDisk.off, Cause: "the file was truncated"}

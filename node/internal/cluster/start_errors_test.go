@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -134,7 +135,7 @@ func TestWipedMemberCannotStart(t *testing.T) {
 }
 
 // All members restart after a power failure, and one has lost its disk. The first peer to start cannot yet determine
-// which entries are committed. The wiped member must not conclude from this that it is new.
+// whether its last entries are committed. The wiped member must not conclude from this that it is new.
 func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		members := []*running{nil, c.startStatic(1), c.startStatic(2), c.startStatic(3)}
@@ -146,7 +147,9 @@ func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 		first := c.startStatic(1)
 		cfg := c.staticConfig(3)
 		cfg.BootstrapTimeout = 100 * time.Millisecond
-		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
+		if err := startError(t, cfg); !errors.Is(err, ErrUnverified) {
+			require.ErrorIs(t, err, ErrBootstrapped) // the peer has applied the entry in which the member published its URLs
+		}
 		second := c.startStatic(2)
 		waitPublished(t, first, "n1", "n2", "n3")
 		require.ErrorIs(t, startError(t, c.staticConfig(3)), ErrBootstrapped)

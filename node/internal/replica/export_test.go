@@ -86,7 +86,7 @@ func TestSnapshotExportedWithoutLeaderIncludesWholeLog(t *testing.T) {
 		c.start(0)
 		copied, err = c.live[0].ExportSnapshot(0)
 		require.NoError(t, err)
-		require.Zero(t, c.live[0].state.appliedIndex.Load(), "the member itself applies nothing")
+		require.Equal(t, copied.Committed, c.live[0].Applied().AppliedIndex, "the member itself applies only committed entries")
 		end, err := c.live[0].stores.log.LastIndex()
 		require.NoError(t, err)
 		require.Equal(t, kernel.LogIndex(end), copied.AppliedIndex())

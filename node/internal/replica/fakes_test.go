@@ -44,7 +44,7 @@ func (o *fakeOwner) noteConflict(err error) { o.conflict = err }
 func (o *fakeOwner) beforeAppend(int)       {}
 func (o *fakeOwner) noteStored(uint64)      {}
 func (o *fakeOwner) noteLogEmptied()        {}
-func (o *fakeOwner) offerSnapshot() bool    { return false }
+func (o *fakeOwner) offersState() bool      { return false }
 func (o *fakeOwner) fatal(err error)        { o.failure = err }
 
 // noRaft returns the holder of a raft instance that is still being created.

@@ -68,11 +68,43 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		return out
 	}
 
-	for next := 0; next < len(logs); {
-		consumed := f.apply(logs[next:], out[next:])
-		next += consumed
+	if err := f.applyAll(logs, out); err != nil {
+		f.owner.fatal(err)
+		<-f.state.stop // keep raft from applying any later entry
 	}
 	return out
+}
+
+// replayCommitted applies the entries that the log records as committed. Call it before raft starts.
+//
+// raft would read these entries twice, queue thousands of them in memory, and handle no messages meanwhile. With a large
+// store, that takes long enough to depose a leader.
+func (f *fsm) replayCommitted() error {
+	committed, err := f.log.GetCommitIndex()
+	if err != nil {
+		return err
+	}
+	return f.log.ReadRange(f.state.appliedIndex.Load()+1, committed, func(entries []raft.Log) error {
+		logs := make([]*raft.Log, 0, len(entries))
+		for i := range entries {
+			if entries[i].Type == raft.LogCommand || entries[i].Type == raft.LogConfiguration { // as in raft
+				logs = append(logs, &entries[i])
+			}
+		}
+		return f.applyAll(logs, make([]any, len(logs)))
+	})
+}
+
+// applyAll applies entries and stores their results in out. After an error, no later entry may be applied.
+func (f *fsm) applyAll(logs []*raft.Log, out []any) error {
+	for next := 0; next < len(logs); {
+		consumed, err := f.apply(logs[next:], out[next:])
+		if err != nil {
+			return err
+		}
+		next += consumed
+	}
+	return nil
 }
 
 // verifyCommitted checks that a leader has synced an entry before committing it. The wait in ApplyBatch would hide a
@@ -86,7 +118,7 @@ func (f *fsm) verifyCommitted(l *raft.Log) error {
 
 // apply applies entries and returns how many it consumed. It stops after an archive restore, which terminates all
 // watches, and after a change of users or roles, which terminates the watches that lost their permission.
-func (f *fsm) apply(logs []*raft.Log, out []any) int {
+func (f *fsm) apply(logs []*raft.Log, out []any) (int, error) {
 	s := f.state
 	began := time.Since(s.start)
 	var events []*tree.Event
@@ -163,11 +195,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	if swapped != nil {
 		f.sessions.reopen() // an archive restore ends the clock session
 	}
-	if broken != nil {
-		f.owner.fatal(broken)
-		<-s.stop // keep raft from applying any later entry
-	}
-	return len(logs)
+	return len(logs), broken
 }
 
 // recordApplied does the bookkeeping for a command entry that the kernel has just applied with the outcome done, and
@@ -202,7 +230,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 	if observer := f.cfg.Observer; observer != nil {
 		seen := newAppliedState(s.kernel, l.Term, done.Events)
 		seen.Swapped = done.Swapped
-		seen.Entry = l.Data
+		seen.Entry = slices.Clone(l.Data) // a replay reuses its buffer
 		seen.Results = done.Results
 		observer.Applied(seen)
 	}

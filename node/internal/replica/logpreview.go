@@ -12,7 +12,7 @@ import (
 )
 
 // logPreview caches the members, cluster version, users and roles as of the end of the log, including unapplied
-// entries.
+// entries. These are few, because a member applies its committed entries before it starts.
 type logPreview struct {
 	stores *stores
 	logger *logs.Logger
@@ -24,29 +24,22 @@ type logPreview struct {
 }
 
 // get returns the result of read, cached until end changes.
-func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
+func (p *logPreview) get(end *members.LogPosition) (_ *kernel.LogPreview, complete bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.upTo != end {
 		p.upTo = end
-		p.result, p.complete = p.read(end.Index, maxBytes)
+		p.result, p.complete = p.read(end.Index)
 	}
 	return p.result, p.complete
 }
 
-// read scans the unapplied entries up to index end, stopping early if the log has been truncated. If the unapplied log
-// exceeds maxBytes, it returns only the applied state.
-func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
+// read scans the unapplied entries up to index end, stopping early if the log has been truncated.
+func (p *logPreview) read(end uint64) (_ *kernel.LogPreview, complete bool) {
 	p.stores.state.mu.Lock()
 	preview := kernel.NewLogPreview(p.stores.state.kernel)
 	applied := uint64(p.stores.state.kernel.AppliedIndex())
 	p.stores.state.mu.Unlock()
-
-	// Before the cluster is set up, the applied state is of no use, so the log is read whatever its size.
-	isSetUp := preview.ClusterVersion() != ""
-	if isSetUp && p.stores.log.BytesSince(applied) > maxBytes {
-		return preview, false
-	}
 
 	for index := applied + 1; index <= end; index++ {
 		var entry raft.Log

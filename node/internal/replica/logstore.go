@@ -50,9 +50,9 @@ type logOwner interface {
 	noteConflict(error)
 	// noteLogEmptied is called after a deletion that has left the log empty.
 	noteLogEmptied()
-	// offerSnapshot takes a snapshot if this member is a leader, and a new member would otherwise receive a long log. It
-	// reports whether it has taken one.
-	offerSnapshot() bool
+	// offersState reports whether this member is a leader that sends its applied state to a new member, because the log
+	// is long. See snapshotStore.
+	offersState() bool
 }
 
 // GetLog reads an entry. If index is the last index of the newest snapshot and has been compacted, GetLog
@@ -62,10 +62,9 @@ type logOwner interface {
 // the entry is compacted just before it is sent. The transport then rejects it, and raft, failing to find
 // the preceding entry, sends the snapshot. Index 1 has no preceding entry, so it never gets a placeholder.
 //
-// A leader reads index 1 for a new member. GetLog may then block while it takes a snapshot, and report the entry as missing,
-// which makes raft send that snapshot.
+// A leader reads index 1 for a new member. GetLog may then report the entry as missing, which makes raft send a snapshot.
 func (s logStore) GetLog(index uint64, e *raft.Log) error {
-	if index == 1 && s.owner.offerSnapshot() {
+	if index == 1 && s.owner.offersState() {
 		return raft.ErrLogNotFound
 	}
 	err := s.Log.GetLog(index, e)
@@ -93,7 +92,7 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 // that they are durable, so the transport withholds acknowledgments until they are, and the state machine waits too.
 //
 // The commit index is written with the entries, so that it survives a restart. raft's own option for this is not used,
-// because it makes NewRaft apply those entries and deadlock if there are many.
+// because it makes NewRaft apply those entries and deadlock if there are many. See fsm.replayCommitted.
 func (s logStore) StoreLogs(logs []*raft.Log) error {
 	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)

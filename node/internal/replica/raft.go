@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -107,8 +108,17 @@ func (r *Replica) startRaft() error {
 			return err
 		}
 	}
+	if err := machine.replayCommitted(); err != nil {
+		return fmt.Errorf("replay the log: %w", err)
+	}
+
 	log := r.newLogStore(&started)
-	created, err := raft.NewRaft(r.raftConfig(notify), machine, log, stable, r.stores.snapshots, r.transport.Raft())
+	snapshots := snapshotStore{
+		SnapshotStore: r.stores.snapshots,
+		stores:        r.stores,
+		offersState:   func() bool { return started.Load() == nil || r.offersState() },
+	}
+	created, err := raft.NewRaft(r.raftConfig(notify), machine, log, stable, snapshots, r.transport.Raft())
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -218,16 +228,16 @@ func (r *Replica) newLogStore(rf *atomic.Pointer[raft.Raft]) logStore {
 
 // The following methods implement logOwner.
 
-func (r *Replica) offerSnapshot() bool {
-	// raft's main goroutine must not wait for a snapshot. On a leader, it reads only entries that are not applied yet.
-	if rf := r.currentRaft(); rf == nil || rf.State() != raft.Leader || r.appliedIndex() <= 1 {
+func (r *Replica) offersState() bool {
+	// On a leader, raft's main goroutine reads only entries that are not applied yet, and must find them.
+	if !r.raft.isLeader() || r.appliedIndex() <= 1 {
 		return false
 	}
-	// raft also reads the first entry periodically, for its metrics.
+	// A follower that merely lags receives a file. It may need snapshots repeatedly, and each would hold old versions in memory.
 	isNew := func(s raft.Server) bool {
 		return s.ID != members.ServerID(r.cfg.ID) && r.transport.Progress(s.ID).Match <= 1
 	}
-	return slices.ContainsFunc(r.raft.servers(), isNew) && r.snapshotter.refresh(r.ctx)
+	return slices.ContainsFunc(r.raft.servers(), isNew) && r.snapshotter.isLogLong()
 }
 
 func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
@@ -336,7 +346,13 @@ func (r *Replica) AwaitProgress() {
 }
 
 // RaftStats returns raft's internal statistics, keyed as in Consul.
-func (r *Replica) RaftStats() map[string]string { return r.currentRaft().Stats() }
+func (r *Replica) RaftStats() map[string]string {
+	stats := r.currentRaft().Stats()
+	newest := r.stores.newestSnapshotEnd() // raft also counts the replayed log as a snapshot
+	stats["last_snapshot_index"] = strconv.FormatUint(newest.index, 10)
+	stats["last_snapshot_term"] = strconv.FormatUint(newest.term, 10)
+	return stats
+}
 
 // TransferLeadership transfers leadership to the given voter or, if id is 0, to the most up-to-date voter. It returns
 // ErrNoLeader if this member is not the leader.

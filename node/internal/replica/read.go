@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -244,7 +243,7 @@ func (r *Replica) lastKnownAccess() *access.Access {
 		v := r.Applied()
 		a = v.Access
 		members = v.Members
-	} else if p, complete := r.fullPreview.get(r.gate.catchUpTo.Load(), math.MaxUint64); complete {
+	} else if p, complete := r.preview.get(r.gate.catchUpTo.Load()); complete {
 		a = p.Access()
 		members = p.Members()
 	}

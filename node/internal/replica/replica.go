@@ -39,8 +39,7 @@ type Replica struct {
 	forwardClient *forward.Client
 	forwards      pendingForwards
 	notices       *forward.CommitNotices
-	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
-	preview, fullPreview *logPreview
+	preview       *logPreview
 
 	// Membership and health.
 	roster     *members.Roster
@@ -126,6 +125,9 @@ func Open(cfg Config) (*Replica, error) {
 // start creates the components in the order of their dependencies, and starts the transport, raft and the background
 // work.
 func (r *Replica) start() error {
+	// The hubs start first, because they release the history that is compacted while the log is replayed.
+	r.wg.Go(func() { r.state.v2Hub.Run(r.state.stop) })
+	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
 	r.connectLinks()
 	r.connectMembership()
 	err := r.connectTransport()
@@ -160,8 +162,6 @@ func (r *Replica) startBackgroundWork() {
 	r.wg.Go(r.health.SendWarnings)
 	r.wg.Go(func() { r.timing.SampleDiskWhileSlow(r.ctx) })
 	r.wg.Go(func() { rpc.Serve(r.ctx) })
-	r.wg.Go(func() { r.state.v2Hub.Run(r.state.stop) })
-	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
 	r.wg.Go(r.campaignAfterRestart)
 	r.wg.Go(func() { r.handover.run(r.ctx) })
 	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
@@ -285,7 +285,6 @@ func (r *Replica) connectBackgroundWork() {
 		batcher:  r.batcher,
 		counters: r.counters,
 		disk:     r.disk,
-		busy:     make(chan struct{}, 1),
 		grown:    make(chan struct{}, 1),
 	}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
@@ -345,7 +344,6 @@ func (r *Replica) connectTransport() (err error) {
 func (r *Replica) connectRequestPaths() {
 	cfg := &r.cfg
 	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
-	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = &readIndexer{
 		cfg:      cfg,
 		state:    r.state,
@@ -385,7 +383,7 @@ func (r *Replica) Mover() *Mover { return r.mover }
 // LoggedLineage returns the lineage that this member's log would set if all its entries were committed, or zero. It reads
 // the unapplied entries on each call.
 func (r *Replica) LoggedLineage() kernel.Lineage {
-	preview, _ := r.preview.read(r.currentRaft().LastIndex(), r.cfg.SnapshotBytes)
+	preview, _ := r.preview.read(r.currentRaft().LastIndex())
 	return preview.Lineage()
 }
 

@@ -23,8 +23,6 @@ type snapshotter struct {
 	counters *counters
 	disk     *DiskReserve
 	entries  atomic.Uint64 // the current value of Config.SnapshotEntries
-	// busy has an element while a goroutine decides on a snapshot or takes it.
-	busy chan struct{}
 	// unchecked counts the bytes appended since grown was last signaled.
 	unchecked atomic.Int64
 	grown     chan struct{}
@@ -62,9 +60,7 @@ func (s *snapshotter) run(ctx context.Context) {
 		case <-time.After(wait.UntilTick(s.cfg.SnapshotCheck)):
 		}
 		s.disk.poll()
-		s.busy <- struct{}{}
 		s.snapshotIfDue(s.stores.newestSnapshotIndex())
-		<-s.busy
 	}
 }
 
@@ -85,9 +81,8 @@ const (
 	maxLogFactor = 4
 	// overdueFactor is the multiple of the threshold at which a member no longer waits for its turn.
 	overdueFactor = 3
-	// refreshDivisor gives the fraction of the threshold from which a new member costs less with a fresh snapshot.
-	// Replicating and applying a byte of log takes about four times as long as writing a byte of a snapshot.
-	refreshDivisor = 4
+	// longLogDivisor gives the fraction of the threshold from which a log is too long to send to a new member.
+	longLogDivisor = 4
 	// checksPerTurn limits how long a member waits for each member before it, in units of Config.SnapshotCheck.
 	checksPerTurn = 30
 	// entryDiskBytes is the minimum that a synced entry writes to the disk: one page.
@@ -165,27 +160,11 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	s.takeSnapshot(last + growth.entries)
 }
 
-// refresh takes a snapshot for a new member, if that is cheaper than sending it the log since the newest snapshot. It first
-// waits for a snapshot in progress, and reports whether it has taken another.
-//
-// A follower that merely lags gets no fresh snapshot. Each snapshot compacts the log, so two such followers could keep
-// deleting the entries that the other one needs next.
-func (s *snapshotter) refresh(ctx context.Context) bool {
-	s.busy <- struct{}{}
-	defer func() { <-s.busy }()
-	last := s.stores.newestSnapshotIndex()
-	growth, ok := s.growthSince(last)
-	if !ok || !growth.reaches(s.threshold().dividedBy(refreshDivisor)) {
-		return false
-	}
-
-	// raft fails a snapshot while a configuration is committed but not applied, and the member has just been added.
-	end := last + growth.entries
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.ElectionTimeout)
-	defer cancel()
-	_ = s.stores.state.waitApplied(ctx, kernel.LogIndex(end)) // times out if the commit needs that member
-	s.takeSnapshot(end)
-	return s.stores.newestSnapshotIndex() > last
+// isLogLong reports whether a new member catches up sooner from the applied state than from the newest snapshot and the
+// log after it.
+func (s *snapshotter) isLogLong() bool {
+	growth, ok := s.growthSince(s.stores.newestSnapshotIndex())
+	return ok && growth.reaches(s.threshold().dividedBy(longLogDivisor))
 }
 
 // takeSnapshot makes raft take a snapshot and compact the log, which ends at lastLogIndex. A failure is only logged,

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -34,24 +32,23 @@ func (c *testCluster) join(p members.Peer) *Replica {
 	return c.live[i]
 }
 
-// A new member receives a fresh snapshot instead of a long log, but a short log causes no snapshot.
+// A new member receives the leader's state instead of a long log, and the leader writes no snapshot for it.
 func TestNewMemberReceivesSnapshotInsteadOfLongLog(t *testing.T) {
 	const (
 		threshold  = 256 << 10
 		valueBytes = 4 << 10
-		long       = threshold / refreshDivisor / valueBytes
+		long       = threshold / longLogDivisor / valueBytes
 		short      = long / 2
 	)
 	for name, tt := range map[string]struct {
-		hasSnapshot, cannotWrite bool
-		writes                   int
-		taken, failed, installed uint64
+		hasSnapshot bool
+		writes      int
+		installed   uint64
 	}{
 		"short log":                  {writes: short},
-		"long log":                   {writes: long, taken: 1, installed: 1},
-		"long log, snapshot fails":   {cannotWrite: true, writes: long, failed: 1},
+		"long log":                   {writes: long, installed: 1},
 		"short log after a snapshot": {hasSnapshot: true, writes: short},
-		"long log after a snapshot":  {hasSnapshot: true, writes: long, taken: 1, installed: 1},
+		"long log after a snapshot":  {hasSnapshot: true, writes: long, installed: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -68,25 +65,18 @@ func TestNewMemberReceivesSnapshotInsteadOfLongLog(t *testing.T) {
 				if tt.hasSnapshot {
 					require.NoError(t, leader.currentRaft().Snapshot().Error())
 				}
-				if tt.cannotWrite {
-					require.NoError(t, os.Remove(filepath.Join(leader.cfg.Dir, "snapshots")))
-				}
 				for range tt.writes {
 					c.propose(leader, &kernel.V3Write{Op: &mvcc.Put{Key: "k", Value: strings.Repeat("x", valueBytes)}})
 				}
 				c.put(leader, "/last", "v")
 				require.Zero(t, c.compactedThrough(0), "the leader could send the whole log")
 
-				time.Sleep(time.Minute) // raft reads the first entry for its metrics
-				require.Zero(t, leader.counters.snapshotsTaken.Load())
-
 				r := c.join(added)
 				view, err := r.Linearizable(t.Context())
 				require.NoError(t, err)
 				assert.Equal(t, "v", value(view, "/last"))
 				assert.Equal(t, tt.installed, r.counters.snapshotsInstalled.Load())
-				assert.Equal(t, tt.taken, leader.counters.snapshotsTaken.Load())
-				assert.Equal(t, tt.failed, leader.counters.snapshotsFailed.Load())
+				assert.Zero(t, leader.counters.snapshotsTaken.Load())
 			})
 		})
 	}
@@ -119,4 +109,36 @@ func TestLocalSnapshotDoesNotFinishAfterInstall(t *testing.T) {
 		defer second.Release()
 		require.ErrorIs(t, second.Persist(sink), errSnapshotSuperseded)
 	})
+}
+
+// A restarted member applies its committed entries without a leader. raft continues after them, with their configuration,
+// and the member can still send them to a follower.
+func TestRestartAppliesCommittedEntriesBeforeRaftStarts(t *testing.T) {
+	for _, hasSnapshot := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			lead := c.leader()
+			behind, other := (lead+1)%3, (lead+2)%3
+			c.put(c.live[lead], "/k", "old")
+			c.stop(behind)
+			if hasSnapshot {
+				require.NoError(t, c.live[lead].currentRaft().Snapshot().Error())
+			}
+			snapshotIndex := c.live[lead].RaftStats()["last_snapshot_index"]
+			c.put(c.live[lead], "/k", "committed")
+			c.put(c.live[lead], "/k", "last") // no later entry records its commit
+			c.stop(other)
+			c.stop(lead)
+
+			c.start(lead)
+			r := c.live[lead]
+			assert.Equal(t, "committed", value(r.Applied(), "/k"))
+			assert.False(t, r.Ready())
+			assert.Len(t, r.Voters(), 3)
+			assert.Equal(t, snapshotIndex, r.RaftStats()["last_snapshot_index"])
+
+			c.start(behind)
+			c.eventually("caught up", func() bool { return value(c.live[behind].Applied(), "/k") == "last" })
+		})
+	}
 }

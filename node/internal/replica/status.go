@@ -90,16 +90,14 @@ func (r *Replica) RequestTimeout() time.Duration { return r.Assessment().Timeout
 func (r *Replica) Latency() time.Duration { return r.Assessment().Latency }
 
 // Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
-// they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are
-// empty if the member has never received data from its cluster.
+// they are read from the snapshot and log on disk, because the last entries are not applied without a leader. Both
+// results are empty if the member has never received data from its cluster.
 func (r *Replica) Members() (members []kernel.Member, version string) {
 	if r.gate.caughtUp() {
 		members, version, _ = r.Cluster()
 		return members, version
 	}
-	// This call must be fast, so it reads no more log than a small store accumulates between two snapshots.
-	maxLogBytes := 2 * r.cfg.SnapshotBytes
-	preview, _ := r.preview.get(r.gate.catchUpTo.Load(), maxLogBytes)
+	preview, _ := r.preview.get(r.gate.catchUpTo.Load())
 	return preview.Members(), preview.ClusterVersion()
 }
 
