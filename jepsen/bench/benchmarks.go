@@ -31,6 +31,8 @@ var (
 	aboveEtcd = Threshold{MaxRatio: 1.6}
 )
 
+var storeLimits = largeStoreLimits{peak: belowEtcd, usage: nearEtcd, recovery: aboveEtcd, backup: aboveEtcd}
+
 // The delays of the latency/ benchmarks.
 var (
 	zones          = delays{roundTrip: 2 * time.Millisecond, sync: 3 * time.Millisecond}
@@ -89,12 +91,8 @@ var benchmarks = slices.Concat(
 		{name: "cluster/idle", against: anyEtcd, run: idleCost},
 
 		largeBenchmark("kubernetes", kubernetes(kubernetesLimits{usage: nearEtcd, slowest: belowEtcd, recovery: aboveEtcd})),
-		largeBenchmark("store", largeStore(largeStoreLimits{
-			peak:     belowEtcd,
-			usage:    nearEtcd,
-			restart:  belowEtcd,
-			download: aboveEtcd,
-		})),
+		largeBenchmark("store", largeStore(1, storeLimits)),
+		largeBenchmark("cluster", largeStore(3, storeLimits)),
 		largeBenchmark("old-revision", oldRevision(belowEtcd)),
 		largeBenchmark("prefix-watches", prefixWatches(belowEtcd)),
 		largeBenchmark("deletion", largeDeletion(belowEtcd)),
@@ -144,7 +142,7 @@ func FullSizes() Sizes {
 		LatencySlice:  300 * time.Millisecond,
 
 		Objects:        100_000,
-		LargeObjects:   300_000,
+		LargeObjects:   400_000,
 		DeletedObjects: 12_000,
 		PrefixWatches:  10_000,
 		LargePuts:      150,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -39,7 +40,7 @@ func kubernetes(limits kubernetesLimits) func(context.Context, *runner) error {
 			disk        = r.row("disk writes", diskUnit, limits.usage)
 			peak        = r.row("peak memory", "bytes/live byte", limits.usage)
 			restart     = r.row("restart to first write", "s", limits.recovery)
-			replacement = r.row("replacing a member", "CPU ms", limits.recovery)
+			replacement = r.replacementRows(limits.recovery)
 		)
 		objects := r.Sizes.Objects
 		perRound := max(1, objects*percentPerRound/100)
@@ -110,9 +111,18 @@ func churn(ctx context.Context, d *dataset, perRound int) (slowest time.Duration
 	return slowest, watch.wait(ctx, churnRounds*perRound)
 }
 
-// replaceFollower replaces a follower with a new member, and records the CPU time until that member has applied
+type replacementRows struct{ duration, cpu *Row }
+
+func (r *runner) replacementRows(limit Threshold) replacementRows {
+	return replacementRows{
+		duration: r.row("replacing a member", "s", limit),
+		cpu:      r.row("CPU time of the replacement", "CPU ms", limit),
+	}
+}
+
+// replaceFollower replaces a follower with a new member, and records the time until that member has applied
 // the given revision.
-func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, cpu *Row) error {
+func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, rows replacementRows) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	// A member that is still loading its data would add to the CPU time.
@@ -130,7 +140,7 @@ func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, 
 	if err != nil {
 		return err
 	}
-	if err := old.Kill(); err != nil {
+	if err := errors.Join(old.Kill(), os.RemoveAll(old.DataDir)); err != nil {
 		return err
 	}
 	replacement, err := process.New(s.Program, s.dir, "replacement")
@@ -144,11 +154,15 @@ func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, 
 	s.Members[slices.Index(s.Members, old)] = replacement
 	replacement.Formation = s.FormationFlags("existing")
 	replacement.Extra = r.quotaFlags(s.Program)
+	start := time.Now()
 	if err := replacement.Start(); err != nil {
 		return err
 	}
-	return s.recordCPU(cpu, 1, func() error {
+	return s.recordCPU(rows.cpu, 1, func() error {
 		_, err := s.waitForRevision(ctx, replacement, revision)
+		if err == nil {
+			rows.duration.add(s.side, time.Since(start).Seconds())
+		}
 		return err
 	})
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,43 +28,51 @@ const (
 type largeStoreLimits struct {
 	usage    Threshold // CPU time, disk writes, and memory after the restart
 	peak     Threshold // memory while overwriting
-	restart  Threshold
-	download Threshold
+	recovery Threshold // the restart, and the replacement of a member
+	backup   Threshold // downloading, saving and restoring a snapshot
 }
 
-// largeStore overwrites a large store on one member twice, restarts the member and downloads a snapshot.
-func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
+// largeStore overwrites a large store twice, restarts it, replaces a member if it has several, backs it up and restores it.
+// The members share one machine, so several of them hold half as much data as a single one.
+func largeStore(members int, limits largeStoreLimits) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		const memoryUnit = "bytes/retained byte" // of live data and history
 		var (
-			cpu         = r.row("overwriting an object", "CPU ms", limits.usage)
-			disk        = r.row("disk writes", diskUnit, limits.usage)
-			peak        = r.row("peak memory while overwriting", memoryUnit, limits.peak)
-			restart     = r.row("restart to first write", "s", limits.restart)
-			snapshot    = r.row("downloading a snapshot", "s", limits.download)
-			restartPeak = r.row("peak memory after the restart", memoryUnit, limits.usage)
-			stalls      = stallRows{
-				write:  r.row("slowest write", "ms", Threshold{}),
-				fsync:  r.row("slowest fsync", "ms", Threshold{}),
-				excess: r.row("slowest write beyond slowest fsync", "ms", Threshold{}),
-			}
+			cpu            = r.row("overwriting an object", "CPU ms", limits.usage)
+			disk           = r.row("disk writes", diskUnit, limits.usage)
+			peak           = r.row("peak memory while overwriting", memoryUnit, limits.peak)
+			restart        = r.row("restart to first write", "s", limits.recovery)
+			snapshot       = r.row("downloading a snapshot", "s", limits.backup)
+			save           = r.row("saving a backup", "s", limits.backup)
+			restore        = r.row("restore to first write", "s", limits.backup)
+			files          = r.row("peak size of the data directory", memoryUnit, Threshold{})
+			restartPeak    = r.row("peak memory after the restart", memoryUnit, limits.usage)
+			stalls         = r.stallRows("while overwriting")
+			downloadStalls = r.stallRows("during the download")
 		)
 		objects := r.Sizes.LargeObjects
+		var replacement replacementRows
+		if members > 1 {
+			objects /= 2
+			replacement = r.replacementRows(limits.recovery)
+		}
 		perCompaction := max(1, objects/compactionsPerPass)
 		writes := overwritePasses * compactionsPerPass * perCompaction
 		r.liveBytes = kubernetesValues.total(objects)
 		// Just before a compaction, the history covers two intervals.
 		retainedBytes := kubernetesValues.total(objects + 2*perCompaction)
-		return r.runEach(ctx, 1, func(s *store) error {
+		return r.runEach(ctx, members, func(s *store) error {
 			d, err := newDataset(ctx, s, objects, kubernetesValues)
 			if err != nil {
 				return err
 			}
+			var peakFiles int64
 			overwrite := func() error {
 				for range writes / perCompaction {
 					if err := d.overwrite(ctx, perCompaction); err != nil {
 						return err
 					}
+					peakFiles = max(peakFiles, s.largestDataDir())
 					if err := d.compact(ctx); err != nil {
 						return err
 					}
@@ -75,18 +85,82 @@ func largeStore(limits largeStoreLimits) func(context.Context, *runner) error {
 			if err != nil {
 				return err
 			}
+			files.add(s.side, float64(peakFiles)/float64(retainedBytes))
 			if err := errors.Join(s.recordPeak(peak, retainedBytes), s.KillAll()); err != nil {
 				return err
 			}
 			if err := s.timeStart(ctx, restart, pollInterval); err != nil {
 				return fmt.Errorf("restart: %w", err)
 			}
-			if err := s.recordStalls(ctx, stalls, func() error { return s.timeSnapshot(ctx, snapshot) }); err != nil {
+			if members > 1 {
+				if err := r.replaceFollower(ctx, s, d.retained, replacement); err != nil {
+					return fmt.Errorf("replace a member: %w", err)
+				}
+			}
+			if err := s.recordStalls(ctx, downloadStalls, func() error { return s.timeSnapshot(ctx, snapshot) }); err != nil {
 				return err
 			}
-			return s.recordPeak(restartPeak, retainedBytes)
+			if err := s.recordPeak(restartPeak, retainedBytes); err != nil {
+				return err
+			}
+			if err := s.timeBackupAndRestore(ctx, save, restore); err != nil {
+				return err
+			}
+			d.target = s.target(s.Members...)
+			return d.list(ctx, 0)
 		})
 	}
+}
+
+// timeBackupAndRestore saves a backup with the store's own command. It then deletes the data of all members, restores them
+// concurrently, and starts them.
+func (s *store) timeBackupAndRestore(ctx context.Context, save, restore *Row) error {
+	file := filepath.Join(s.dir, "backup.snap")
+	defer os.Remove(file)
+	start := time.Now()
+	if err := s.runTool(ctx, "etcdctl", "snapshot", "save", "--endpoints", s.Members[0].ClientURL, file); err != nil {
+		return err
+	}
+	save.add(s.side, time.Since(start).Seconds())
+
+	err := s.KillAll()
+	for _, m := range s.Members {
+		err = errors.Join(err, os.RemoveAll(m.DataDir))
+	}
+	if err != nil {
+		return err
+	}
+	start = time.Now()
+	var group errgroup.Group
+	for _, m := range s.Members {
+		m.Formation = s.FormationFlags("new")
+		group.Go(func() error {
+			return s.runTool(ctx, "etcdutl", "snapshot", "restore", file, "--data-dir", m.DataDir, "--name", m.Name,
+				"--initial-cluster", s.InitialCluster(), "--initial-advertise-peer-urls", m.PeerURL)
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	if err := s.timeStart(ctx, new(Row), pollInterval); err != nil {
+		return fmt.Errorf("start after the restore: %w", err)
+	}
+	restore.add(s.side, time.Since(start).Seconds())
+	return nil
+}
+
+// runTool runs a command of Holdfast, or of the given tool next to etcd's executable: etcdctl37 for etcd37.
+func (s *store) runTool(ctx context.Context, etcdTool string, args ...string) error {
+	path := s.Path
+	if !isHoldfast(s.Program) {
+		dir, name := filepath.Split(path)
+		path = dir + strings.Replace(name, "etcd", etcdTool, 1)
+	}
+	cmd := exec.CommandContext(ctx, path, args...)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", cmd, err, output)
+	}
+	return nil
 }
 
 // timeSnapshot downloads a snapshot and adds the duration to row. It discards the data, because a file would compete
@@ -103,7 +177,11 @@ func (s *store) timeSnapshot(ctx context.Context, row *Row) error {
 	return nil
 }
 
-type stallRows struct{ write, fsync, excess *Row }
+type stallRows struct{ write, fsync *Row }
+
+func (r *runner) stallRows(phase string) stallRows {
+	return stallRows{write: r.row("slowest write "+phase, "ms", Threshold{}), fsync: r.row("slowest fsync "+phase, "ms", Threshold{})}
+}
 
 // recordStalls records the slowest small write to the store while f runs. To tell the store's stalls from the disk's,
 // it also records the slowest fsync of a separate file.
@@ -140,7 +218,6 @@ func (s *store) recordStalls(ctx context.Context, rows stallRows, f func() error
 	}
 	rows.write.add(s.side, milliseconds(write))
 	rows.fsync.add(s.side, milliseconds(fsync))
-	rows.excess.add(s.side, milliseconds(max(0, write-fsync)))
 	return nil
 }
 

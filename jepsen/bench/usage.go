@@ -2,6 +2,8 @@ package bench
 
 import (
 	"errors"
+	"io/fs"
+	"path/filepath"
 	"time"
 )
 
@@ -66,4 +68,19 @@ func (s *store) recordPeak(row *Row, dataBytes int64) error {
 	}
 	row.add(s.side, float64(peak)/float64(dataBytes))
 	return nil
+}
+
+// largestDataDir returns the size of the largest data directory in bytes. It skips files that are removed meanwhile.
+func (s *store) largestDataDir() (largest int64) {
+	for _, m := range s.Members {
+		var size int64
+		_ = filepath.Walk(m.DataDir, func(_ string, info fs.FileInfo, err error) error { // never fails
+			if err == nil {
+				size += info.Size()
+			}
+			return nil
+		})
+		largest = max(largest, size)
+	}
+	return largest
 }
