@@ -204,6 +204,22 @@ func (l *Log) ensureHeader() error {
 	return writeLogHeader(l.dir, h)
 }
 
+// Exists reports whether dir contains any file of a log, even a damaged one. Otherwise, Open would create an empty log.
+func Exists(dir string) (bool, error) {
+	_, err := os.Stat(filepath.Join(dir, logHeaderFile))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err == nil, err
+	}
+	switch err := checkMissingHeader(dir); {
+	case errors.Is(err, ErrCorrupt):
+		return true, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	default:
+		return false, err
+	}
+}
+
 // checkMissingHeader returns a *CorruptionError if a directory without a header contains other log files.
 func checkMissingHeader(dir string) error {
 	firsts, err := listSegments(dir)

@@ -162,11 +162,16 @@ func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		for _, row := range []struct{ lost, message string }{
 			{logDir, "the log directory member/log is missing"},
+			{logDir + "/*", "the log directory member/log is missing or empty"},
 			{idFile, "the file is missing, but a log exists"},
 		} {
 			dir := t.TempDir()
 			start(t, c.singleConfig("n1", dir)).closeOnce(t)
-			require.NoError(t, os.RemoveAll(filepath.Join(dir, memberDir, row.lost)))
+			paths, err := filepath.Glob(filepath.Join(dir, memberDir, row.lost))
+			require.NoError(t, err)
+			for _, path := range paths {
+				require.NoError(t, os.RemoveAll(path))
+			}
 			for range 2 {
 				err := startError(t, c.singleConfig("n1", dir))
 				require.ErrorIs(t, err, datadir.ErrDamaged, row.lost)

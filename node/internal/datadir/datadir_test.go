@@ -216,7 +216,7 @@ func TestInterruptedReplacementIsNeverAmbiguous(t *testing.T) {
 		err := d.Open(nil /* log */)
 		if err == nil {
 			err = d.Install(func(staging string) error {
-				require.NoError(t, os.MkdirAll(filepath.Join(RaftPath(staging), logDir), 0o700))
+				createLog(t, filepath.Join(RaftPath(staging), logDir))
 				return SaveIdentity(staging, Identity{Member: 3, Cluster: 4, Restored: true})
 			})
 		}
@@ -237,10 +237,17 @@ func TestMisplacedCopyOfMemberIsRejected(t *testing.T) {
 	for _, place := range []string{".", "member/member"} {
 		dir := t.TempDir()
 		require.NoError(t, os.MkdirAll(MemberPath(dir), 0o700))
-		require.NoError(t, os.MkdirAll(filepath.Join(dir, place, logDir), 0o700))
+		createLog(t, filepath.Join(dir, place, logDir))
 		for _, name := range []string{idFile, markerFile} {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, place, name), []byte("x"), 0o600))
 		}
 		require.ErrorIs(t, New(dir).Open(nil /* log */), errAmbiguous, place)
 	}
+}
+
+// createLog creates a directory that counts as a log. This package never reads its files.
+func createLog(t *testing.T, dir string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "header"), nil, 0o600))
 }

@@ -15,7 +15,7 @@ import (
 func createMember(t *testing.T, dir string, id Identity) Identity {
 	id.Member = 1
 	id.Cluster = 2
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, memberDir, logDir), 0o700))
+	createLog(t, filepath.Join(dir, memberDir, logDir))
 	require.NoError(t, SaveIdentity(dir, id))
 	return id
 }

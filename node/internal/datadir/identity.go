@@ -12,6 +12,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/wal"
 	"holdfast/wal/durable"
 )
 
@@ -144,9 +145,13 @@ func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 		return id, false, fmt.Errorf("identity: %w", err)
 	}
 	hasLog = err == nil
+	hasLogFiles, err := wal.Exists(filepath.Join(RaftPath(dir), logDir))
+	if err != nil {
+		return id, false, fmt.Errorf("identity: %w", err)
+	}
 	switch {
-	case (id.LogCreated || id.Restored) && !hasLog:
-		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
+	case (id.LogCreated || id.Restored) && !hasLogFiles:
+		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing or empty; %s",
 			path, ErrDamaged, filepath.Join(memberDir, logDir), adviceLog)
 	case hasLog && !hasFile:
 		return id, false, damaged(path, "the file is missing, but a log exists")
