@@ -145,7 +145,7 @@ func TestNewMemberWaitsForPeerOfOtherCluster(t *testing.T) {
 	})
 }
 
-// If member/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
+// If member/id and the log come from different clusters, the member does not start.
 func TestMemberStopsIfIdentityAndLogAreFromDifferentClusters(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		cfg := c.staticConfig(1)
@@ -156,9 +156,6 @@ func TestMemberStopsIfIdentityAndLogAreFromDifferentClusters(t *testing.T) {
 		id := m.identity.Get()
 		id.Lineage = kernel.Lineage{1}
 		require.NoError(t, datadir.SaveIdentity(cfg.DataDir, id))
-		fatal := make(chan error, 1)
-		cfg.Fatal = func(err error) { fatal <- err }
-		start(t, cfg)
-		require.ErrorContains(t, <-fatal, "contains files from different members")
+		require.ErrorContains(t, startError(t, cfg), "contains files from different members")
 	})
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +13,9 @@ import (
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
+	"holdfast/wal"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
@@ -221,6 +224,7 @@ func TestMemberLearnsLineageThatItsLogContains(t *testing.T) {
 		committed := id.Lineage
 		id.Lineage = kernel.Lineage{}
 		require.NoError(t, datadir.SaveIdentity(c.data(1), id))
+		dropCommitIndex(t, filepath.Join(c.data(1), memberDir, logDir))
 
 		m := c.startStatic(1)
 		m.learnLineage(&status{Node: Node{Cluster: id.Cluster, Lineage: kernel.Lineage{1}}})
@@ -228,6 +232,23 @@ func TestMemberLearnsLineageThatItsLogContains(t *testing.T) {
 		m.learnLineage(&status{Node: Node{Cluster: id.Cluster, Lineage: committed}})
 		require.Equal(t, committed, m.identity.Get().Lineage)
 	})
+}
+
+// dropCommitIndex rewrites a log as if its member had never learned of a commit.
+func dropCommitIndex(t *testing.T, dir string) {
+	t.Helper()
+	oldDir := filepath.Join(t.TempDir(), "log")
+	require.NoError(t, os.Rename(dir, oldDir))
+	old, err := wal.Open(oldDir, wal.Options{})
+	require.NoError(t, err)
+	log, err := wal.Open(dir, wal.Options{})
+	require.NoError(t, err)
+	for index := range old.Stats().LastIndex {
+		var entry raft.Log
+		require.NoError(t, old.GetLog(index+1, &entry))
+		require.NoError(t, log.StoreLog(&entry))
+	}
+	require.NoError(t, errors.Join(old.Close(), log.Close()))
 }
 
 // A member that may have lost its log must not obtain the lineage, with which its peers would accept it.

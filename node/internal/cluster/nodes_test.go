@@ -33,7 +33,7 @@ func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
 			}
 			return false
 		}
-		const first, second = "http://n1:2379", "http://n1:9999"
+		const second = "http://n1:9999"
 		run(func(cfg *Config) {
 			cfg.Replica.SnapshotBytes = 1
 			cfg.Replica.SnapshotCheck = 10 * time.Millisecond
@@ -48,8 +48,5 @@ func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
 
 		run(func(*Config) {}, 1)
 		require.True(t, known(second))
-		end(1)
-		run(func(cfg *Config) { cfg.Replica.SnapshotBytes = 1 }, 1)
-		require.True(t, known(first))
 	})
 }

@@ -315,10 +315,10 @@ func TestDueSnapshotNeedsNoFurtherWrites(t *testing.T) {
 	for _, laterWrites := range []int{0, 2} {
 		bubble.Test(t, func(t *testing.T) {
 			const threshold = 30
-			c := newCluster(t, 3, func(cfg *Config) {
-				cfg.SnapshotEntries = threshold
-				cfg.SnapshotCheck = 10 * time.Millisecond
-			})
+			c := newCluster(t, 3, func(cfg *Config) { cfg.SnapshotCheck = 10 * time.Millisecond })
+			for _, r := range c.live { // not before they have joined, or the last one might receive a snapshot
+				r.SetSnapshotEntries(threshold)
+			}
 			leader := c.live[c.leader()]
 			for leader.appliedIndex() < threshold {
 				c.put(leader, "/k", "v")

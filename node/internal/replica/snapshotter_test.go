@@ -132,13 +132,13 @@ func TestRestartAppliesCommittedEntriesBeforeRaftStarts(t *testing.T) {
 
 			c.start(lead)
 			r := c.live[lead]
-			assert.Equal(t, "committed", value(r.Applied(), "/k"))
+			assert.Equal(t, "committed", value(View{View: r.Applied()}, "/k"))
 			assert.False(t, r.Ready())
 			assert.Len(t, r.Voters(), 3)
 			assert.Equal(t, snapshotIndex, r.RaftStats()["last_snapshot_index"])
 
 			c.start(behind)
-			c.eventually("caught up", func() bool { return value(c.live[behind].Applied(), "/k") == "last" })
+			c.eventually("caught up", func() bool { return value(View{View: c.live[behind].Applied()}, "/k") == "last" })
 		})
 	}
 }
