@@ -94,7 +94,7 @@ type Config struct {
 	// no other members, it is also called with the address in a [QueryClusterInfoFrom]. It must not block. Default: no-op.
 	OnOtherCluster func(addr string)
 	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
-	// process. It is also called once with ErrRemoved, in which case a graceful shutdown is sufficient.
+	// process or have the replica closed. It is also called once with ErrRemoved, after which a graceful shutdown is sufficient.
 	Fatal func(error)
 	// ListLocation lists this member's location for scheduled snapshots. Default: an empty listing.
 	ListLocation func(context.Context, ListingQuery) (Listing, error)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/timing"
 	"holdfast/wal"
@@ -88,10 +89,37 @@ func TestFailedVoteIsFatal(t *testing.T) {
 	seen := &recordingObserver{}
 	s := observedStore(stable, seen, owner)
 	require.NoError(t, os.RemoveAll(dir))
-	require.ErrorIs(t, s.SetUint64(keyTerm, 2), wal.ErrFailed)
+	require.ErrorIs(t, s.Set(keyVoteCand, []byte("a:2380")), wal.ErrFailed)
 	require.ErrorIs(t, owner.failure, wal.ErrFailed)
-	require.Error(t, s.Set(keyVoteCand, []byte("a:2380")))
 	assert.Empty(t, seen.calls)
+}
+
+// In an embedded member, Fatal returns. The member must then neither panic nor act in the term that it could not save.
+func TestMemberThatCannotSaveTermStopsWithoutPanic(t *testing.T) {
+	for role, offset := range map[string]int{"leader": 0, "candidate": 1, "follower": 2} {
+		t.Run(role, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				failed := make(chan error, 3)
+				c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { failed <- err } })
+				leader := c.leader()
+				broken := (leader + offset) % 3
+				rf := c.live[broken].currentRaft()
+				term := rf.CurrentTerm()
+				dir := filepath.Join(c.live[broken].cfg.Dir, "stable")
+				require.NoError(t, os.Rename(dir, dir+".away"))
+
+				require.NoError(t, c.live[(leader+1)%3].transport.StartElection(func() bool { return true }))
+				require.ErrorIs(t, <-failed, wal.ErrFailed)
+				c.put(c.live[(broken+1)%3], "/k", "without the member")
+				assert.Equal(t, term, rf.CurrentTerm())
+				c.stop(broken)
+
+				require.NoError(t, os.Rename(dir+".away", dir))
+				c.start(broken)
+				c.put(c.live[broken], "/k", "after its restart")
+			})
+		})
+	}
 }
 
 // Entries are reported before they are stored, grouped by term.

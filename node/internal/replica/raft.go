@@ -98,6 +98,9 @@ func (r *Replica) startRaft() error {
 		torn:     r.stores.stable.Interrupted(),
 		raft:     &started,
 	}
+	if err := stable.initTerm(); err != nil {
+		return fmt.Errorf("start raft: %w", err)
+	}
 	if err := stable.readBack(); err != nil {
 		return err
 	}

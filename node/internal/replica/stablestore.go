@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
 
@@ -15,8 +16,7 @@ import (
 )
 
 // stableStore wraps the stable store for raft. It reports terms and votes to the observer, and stops the member if a
-// write fails. Otherwise the member would keep running without persisting its votes, and raft would panic in the next
-// term.
+// write fails. Otherwise the member would keep running without persisting its votes.
 type stableStore struct {
 	*wal.Stable
 	owner    fatalHandler
@@ -41,10 +41,26 @@ var (
 	keyVoteCand = []byte("LastVoteCand")
 )
 
+// initTerm stores term 0 if there is no term yet. NewRaft sets the current term again on its caller's goroutine, which
+// SetUint64 must not terminate. After initTerm, that call writes nothing and cannot fail.
+func (s stableStore) initTerm() error {
+	_, err := s.GetUint64(keyTerm)
+	if errors.Is(err, wal.ErrNotFound) {
+		return s.write(func() error { return s.Stable.SetUint64(keyTerm, 0) })
+	}
+	return err
+}
+
 // SetUint64 implements raft.StableStore. It reports new terms to the observer, because raft emits no observation when a
 // candidate increments its term.
+//
+// raft panics if it cannot save a term, which would crash a program that embeds the member, and it must not continue in that
+// term either. SetUint64 therefore terminates raft's main goroutine once the failure is reported.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.write(func() error { return s.Stable.SetUint64(key, value) })
+	if errors.Is(err, wal.ErrFailed) && bytes.Equal(key, keyTerm) {
+		runtime.Goexit()
+	}
 	if err != nil {
 		return err
 	}
