@@ -1,15 +1,14 @@
 package holdfast_test
 
 import (
-	"context"
 	"fmt"
 	"log"
+	"net/http"
+	"net/url"
 	"os"
 	"time"
 
 	"holdfast"
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 func ExampleStart() {
@@ -28,8 +27,11 @@ func ExampleStart() {
 		log.Fatal(err)
 	}
 
-	// etcd's clients connect to d.Endpoint(). This program can also call the member directly.
-	store := d.Member().V3(node.Embedder())
-	result, err := store.Do(context.Background(), &mvcc.Put{Key: "greeting", Value: "hello"}, false)
-	fmt.Println(result.Revision, err)
+	// Any etcd client can connect to d.Endpoint(). The v2 API needs only net/http.
+	response, err := http.PostForm(d.Endpoint()+"/v2/keys/greetings", url.Values{"value": {"hello"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer response.Body.Close()
+	fmt.Println(response.Status)
 }

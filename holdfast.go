@@ -18,8 +18,15 @@ import (
 	"holdfast/transport"
 )
 
+var (
+	// ErrNotReady is returned by [Daemon.WaitReady] if the member has not caught up with a leader.
+	ErrNotReady = node.ErrNotReady
+	// ErrRemoved is wrapped in the error of [Daemon.Close] or [Start] if the member was removed from its cluster.
+	ErrRemoved = node.ErrSelfRemoved
+)
+
 // Config configures [Start]. The zero value is a cluster of one member on etcd's ports, which only this host can reach.
-// Connections are not encrypted; for TLS and other settings, use [daemon.Run].
+// Connections are not encrypted; for TLS and other settings, run the holdfast program.
 type Config struct {
 	// Name identifies the member within its cluster. The default is "default".
 	Name string
@@ -35,11 +42,24 @@ type Config struct {
 	// ClientListener, if not nil, replaces ClientAddr. It is closed when the daemon stops or fails to start.
 	ClientListener net.Listener
 	// Network connects the member to its peers. The default is TCP.
-	Network transport.Network
-	// Replica holds Raft's timeouts and sizes. Zero fields select the defaults.
-	Replica node.ReplicaConfig
+	Network Network
+	// ElectionTimeout is how long the member waits for a heartbeat before it starts an election. It grows while the disk,
+	// the CPU or the network is slow. The default is 1 s.
+	ElectionTimeout time.Duration
+	// HeartbeatInterval is the average interval between a leader's heartbeats, and must be at most a fifth of
+	// ElectionTimeout. The default is 100 ms.
+	HeartbeatInterval time.Duration
 	// Log receives the member's log. By default, it is discarded.
 	Log io.Writer
+}
+
+// Network provides the connections between members. Addresses have the form host:port. Connections must deliver bytes
+// reliably and in order, and support deadlines.
+type Network interface {
+	// Listen listens for connections at addr.
+	Listen(addr string) (net.Listener, error)
+	// Dial opens a connection to addr. It returns early if ctx is done.
+	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Daemon is a running member. Its methods are safe for concurrent use.
@@ -62,6 +82,9 @@ func Start(cfg Config) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := cfg.checkTimeouts(); err != nil {
+		return nil, errors.Join(err, clients.Close(), peers.Close())
+	}
 
 	ctx, stop := context.WithCancel(context.Background())
 	d := &Daemon{endpoint: urlOf(clients), stop: stop, done: make(chan struct{})}
@@ -79,6 +102,18 @@ func Start(cfg Config) (*Daemon, error) {
 	case <-d.done:
 		return nil, fmt.Errorf("start member: %w", cmp.Or(d.Close(), node.ErrStopped))
 	}
+}
+
+// checkTimeouts rejects timeouts with which one late heartbeat could start an election.
+func (c *Config) checkTimeouts() error {
+	defaults := node.DefaultReplicaConfig()
+	election := cmp.Or(c.ElectionTimeout, defaults.ElectionTimeout)
+	heartbeat := cmp.Or(c.HeartbeatInterval, defaults.HeartbeatInterval)
+	if heartbeat < 0 || heartbeat > election/5 {
+		return fmt.Errorf("start member: HeartbeatInterval (%v) must be positive and at most a fifth of ElectionTimeout (%v)",
+			heartbeat, election)
+	}
+	return nil
 }
 
 // listen opens both ports before the node exists, because the node must know which ones they are.
@@ -108,7 +143,7 @@ func (c *Config) runConfig(clients, peers net.Listener) daemon.RunConfig {
 		PeerURLs:   []string{urlOf(peers)},
 		ClientURLs: []string{c.advertisedURL(clients)},
 		Token:      node.DefaultToken,
-		Replica:    c.Replica,
+		Replica:    node.ReplicaConfig{ElectionTimeout: c.ElectionTimeout, HeartbeatInterval: c.HeartbeatInterval},
 	}
 	cluster.DefaultPeerURLs = len(c.InitialCluster) == 0
 	if c.Network == transport.TCP() { // another network may have its own names
@@ -148,7 +183,7 @@ func urlOf(l net.Listener) string { return "http://" + l.Addr().String() }
 
 // listeningNetwork is a network whose only listener is already open.
 type listeningNetwork struct {
-	transport.Network
+	Network
 	listener net.Listener
 }
 
@@ -157,14 +192,23 @@ func (n listeningNetwork) Listen(string) (net.Listener, error) { return n.listen
 // Endpoint returns the URL for clients, such as "http://127.0.0.1:2379".
 func (d *Daemon) Endpoint() string { return d.endpoint }
 
-// Member returns the member, through which the program can use the store without a connection.
-func (d *Daemon) Member() *node.Member { return d.member }
+// IsLeader reports whether the member is the Raft leader. A leader first waits for a majority to confirm its role, which
+// can take about an election timeout during a partition. The role can change at any time, so use etcd's locks or elections
+// for mutual exclusion.
+func (d *Daemon) IsLeader() bool {
+	leads := func() bool {
+		id, _ := d.member.Leader()
+		return id == d.member.ID()
+	}
+	// A deposed leader can complete the read through its successor, so check its role again afterward.
+	return leads() && d.member.CheckQuorumRead() == nil && leads()
+}
 
-// WaitReady waits until the cluster has a leader and the member has caught up with it. It fails with node.ErrNotReady
+// WaitReady waits until the cluster has a leader and the member has caught up with it. It fails with [ErrNotReady]
 // after the timeout, or if the member stops first, in which case [Daemon.Close] returns the cause.
 func (d *Daemon) WaitReady(timeout time.Duration) error {
 	if !d.member.WaitReady(timeout) {
-		return node.ErrNotReady
+		return ErrNotReady
 	}
 	return nil
 }

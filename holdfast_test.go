@@ -25,11 +25,13 @@ func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 		d, err := Start(cfg)
 		require.NoError(t, err)
 		require.NoError(t, d.WaitReady(time.Minute))
-		result, err := d.Member().V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
+		result, err := d.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
 		require.NoError(t, err)
 		assert.Equal(t, revision, result.Revision)
+		assert.True(t, d.IsLeader())
 		require.NoError(t, d.Close())
 		require.NoError(t, d.Close())
+		assert.False(t, d.IsLeader())
 	}
 }
 
@@ -42,7 +44,8 @@ func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
 		InitialCluster: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"},
 	})
 	require.NoError(t, err)
-	assert.ErrorIs(t, d.WaitReady(time.Millisecond), node.ErrNotReady)
+	assert.ErrorIs(t, d.WaitReady(time.Millisecond), ErrNotReady)
+	assert.False(t, d.IsLeader())
 	_, err = Start(Config{DataDir: t.TempDir(), ClientAddr: strings.TrimPrefix(d.Endpoint(), "http://")})
 	assert.ErrorContains(t, err, "listen for clients")
 	require.NoError(t, d.Close())
@@ -52,6 +55,8 @@ func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
 func TestFailedStartClosesListener(t *testing.T) {
 	for message, cfg := range map[string]Config{
 		"listen for peers": {PeerAddr: "no port"},
+		"at most a fifth":  {PeerAddr: "127.0.0.1:0", ElectionTimeout: 200 * time.Millisecond},
+		"must be positive": {PeerAddr: "127.0.0.1:0", HeartbeatInterval: -1},
 		"start member":     {PeerAddr: "127.0.0.1:0", InitialCluster: map[string]string{"other": "127.0.0.1:1"}},
 	} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")

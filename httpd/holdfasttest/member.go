@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"holdfast"
-	"holdfast/node"
-	"holdfast/transport"
 )
 
 // Member is one member of a [Cluster]. It keeps its endpoint and its data while it is stopped.
@@ -20,7 +18,7 @@ type Member struct {
 }
 
 // newMember returns a stopped member, and registers its cleanup.
-func newMember(t testing.TB, name string, network transport.Network, peers map[string]string) *Member {
+func newMember(t testing.TB, name string, network holdfast.Network, peers map[string]string) *Member {
 	t.Helper()
 	dir := t.TempDir()
 	m := &Member{
@@ -79,7 +77,7 @@ func (m *Member) Stop() {
 	}
 	err := m.daemon.Close()
 	m.daemon = nil
-	if !errors.Is(err, node.ErrSelfRemoved) { // a test may remove members through the API
+	if !errors.Is(err, holdfast.ErrRemoved) { // a test may remove members through the API
 		m.check(err)
 	}
 }
@@ -103,15 +101,4 @@ func (m *Member) WaitReady() {
 }
 
 // leads reports whether the member is the leader, and a majority confirms that.
-func (m *Member) leads() bool {
-	if m.daemon == nil {
-		return false
-	}
-	member := m.daemon.Member()
-	isLeader := func() bool {
-		id, _ := member.Leader()
-		return id == member.ID()
-	}
-	// A deposed leader can complete the read through its successor, so check its role again afterward.
-	return isLeader() && member.CheckQuorumRead() == nil && isLeader()
-}
+func (m *Member) leads() bool { return m.daemon != nil && m.daemon.IsLeader() }

@@ -37,6 +37,11 @@ func TestRepositoryPassesLint(t *testing.T) {
 	t.Run("purity", func(t *testing.T) {
 		assert.Empty(t, checkKernel(t, "."))
 	})
+	t.Run("supported packages", func(t *testing.T) {
+		for _, p := range loadTypes(t, ".", supportedPackages...) {
+			assert.Empty(t, checkExposedTypes(p.Types))
+		}
+	})
 	t.Run("files", func(t *testing.T) {
 		files := readTree(t)
 		assert.Empty(t, checkTopLevel(t))
@@ -75,7 +80,7 @@ var layers = []layer{
 	{path: "node", imports: []string{"internal", "kernel", "wal", "transport", "node"}},
 	{path: "httpd", imports: []string{"internal", "kernel", "wal", "transport", "node", "httpd"}},
 	{path: module, imports: []string{"transport", "node", "httpd"}},
-	{path: "httpd/holdfasttest", imports: []string{"transport", "node", module}},
+	{path: "httpd/holdfasttest", imports: []string{"transport", module}},
 	{path: "internal/bubble", imports: []string{"wal"}},
 	{path: "internal/clustertest", imports: []string{
 		"kernel", "transport", "node", "httpd", "internal/bubble", "internal/clustertest", "internal/invariant",
