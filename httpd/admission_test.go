@@ -20,7 +20,7 @@ func TestClientOverItsShareWaits(t *testing.T) {
 		f := newFixture(t, Limits{})
 		budget := f.server.admission.memory
 		heavy := fair.Client{Host: "heavy"}
-		budget.Charge(heavy, budget.Capacity())
+		require.NoError(t, budget.Acquire(t.Context(), heavy, budget.Capacity()))
 		status := func(host, method, path string) int {
 			resp, _ := dialFrom(t, f.network, host, clientAddr).roundTrip(method, path, "")
 			return resp.StatusCode
@@ -59,10 +59,10 @@ func TestSharesBelongToUsers(t *testing.T) {
 
 		budget := f.server.admission.memory
 		guests := fair.Client{User: fair.Guests}
-		budget.Charge(guests, budget.Capacity()/16)
+		require.NoError(t, budget.Acquire(t.Context(), guests, budget.Capacity()/16))
 		require.Equal(t, []int{503, 503, 200}, []int{status("a"), status("b", wrong), status("a", root)})
 		budget.Release(guests, budget.Capacity()/16)
-		budget.Charge(fair.Client{User: "root"}, budget.Capacity())
+		require.NoError(t, budget.Acquire(t.Context(), fair.Client{User: "root"}, budget.Capacity()))
 		require.Equal(t, []int{200, 503, 503}, []int{status("a"), status("a", root), status("b", root)})
 	})
 }

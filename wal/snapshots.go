@@ -126,8 +126,7 @@ func (s *Snapshots) scan() ([]foundSnapshot, []os.DirEntry, error) {
 	return found, files, err
 }
 
-// List returns the snapshots whose metadata is intact, newest first. It logs and omits the others; see
-// [Snapshots.Damaged].
+// List returns the snapshots whose metadata is intact, newest first. It logs and omits the others.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,22 +169,6 @@ func (s *Snapshots) DiskBytes() (sizes []uint64) {
 		}
 	}
 	return sizes
-}
-
-// Damaged returns an error for each snapshot with corrupt metadata or a missing or wrongly sized state file, newest
-// first. It does not verify state checksums.
-func (s *Snapshots) Damaged() ([]error, error) {
-	found, err := scanSnapshots(s.dir)
-	if err != nil {
-		return nil, err
-	}
-	var corruptions []error
-	for _, f := range found {
-		if f.corruption != nil {
-			corruptions = append(corruptions, f.corruption)
-		}
-	}
-	return corruptions, nil
 }
 
 // Open returns a snapshot's metadata and a reader of its state. The reader withholds the last bytes until it has

@@ -187,9 +187,7 @@ func TestSnapshotIsAtomicDespiteCrashAtAnyStep(t *testing.T) {
 		finished := left >= 0
 		left = 1 << 30
 		r := openSnaps(t, copyDir(t, s.dir), 1)
-		faults, derr := r.Damaged()
-		require.NoError(t, derr)
-		require.Empty(t, faults)
+		r.LogTo(t.Errorf) // List logs damaged snapshots
 		have := ids(t, r)
 		require.NotEmpty(t, have)
 		if err == nil {
@@ -265,7 +263,7 @@ func TestSnapshotDamageIsDetected(t *testing.T) {
 			c.plant(filepath.Join(s.dir, id))
 			logged := 0
 			s.LogTo(func(string, ...any) { logged++ })
-			faults, err := s.Damaged()
+			found, err := scanSnapshots(s.dir)
 			require.NoError(t, err)
 			have := append(ids(t, s), ids(t, s)...)
 			parsed, _ := parseSnapID(id)
@@ -283,8 +281,7 @@ func TestSnapshotDamageIsDetected(t *testing.T) {
 			}
 			require.Equal(t, []string{"1-5-1", "1-5-1"}, have)
 			require.Equal(t, 1, logged, "logged once")
-			require.Len(t, faults, 1)
-			requireFault(t, faults[0], c.where, c.offset)
+			requireFault(t, found[0].corruption, c.where, c.offset)
 			_, _, err = s.Open(id)
 			require.ErrorIs(t, err, ErrCorrupt)
 			snap(t, s, 20, 1) // a damaged snapshot does not count as one to keep

@@ -116,14 +116,7 @@ func (b *Budget) Acquire(ctx context.Context, c Client, amount int) error {
 	return context.Cause(ctx)
 }
 
-// Charge adds to what a client holds, without waiting. It is for an amount that is known only once it is in use.
-func (b *Budget) Charge(c Client, amount int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.add(c.Owner(), amount)
-}
-
-// Release returns an amount that the client has acquired or was charged.
+// Release returns an amount that the client has acquired.
 func (b *Budget) Release(c Client, amount int) {
 	owner := c.Owner()
 	b.mu.Lock()

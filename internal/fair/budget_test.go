@@ -38,7 +38,7 @@ func TestAddressesOfUserTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := NewBudget(1)
 		user := Client{User: "u"}
-		b.Charge(user, 1)
+		require.NoError(t, b.Acquire(t.Context(), user, 1))
 		var granted []string
 		for _, name := range []string{"a1", "a2", "a3", "b1", "b2"} {
 			go func() {
@@ -93,6 +93,6 @@ func TestBudgetServesEveryRequest(t *testing.T) {
 
 func TestBudgetAssertionDetectsReleaseByAnotherClient(t *testing.T) {
 	b := NewBudget(10)
-	b.Charge(Client{User: "alice"}, 1)
+	require.NoError(t, b.Acquire(t.Context(), Client{User: "alice"}, 1))
 	require.Panics(t, func() { b.Release(Client{User: "bob"}, 1) })
 }
