@@ -9,6 +9,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
+	"holdfast/node/schedule"
 )
 
 // restoreRetryPause is the delay before a failed table restore is resumed.
@@ -19,7 +20,7 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request)
 	store := m.tableStore(m.node.proposer(c))
 	result, err := m.backups.Create(ctx, m.backupWriterID(), req, store.View)
 	if err == nil && result.Status == backup.Completed && !result.OmitsKeys {
-		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
+		if err := schedule.TableBackup.RecordSuccess(ctx, m.replica, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
 				req.BackupID, err)
 		}

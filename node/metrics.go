@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/replica"
+	"holdfast/node/schedule"
 )
 
 // Types that appear in metrics.
@@ -68,8 +69,8 @@ func (n *Node) Stats() Stats {
 		s.Promotions, s.FailedPromotions = m.promotions.load()
 		s.Snapshots = m.downloads.load()
 		s.WriteCost = m.throttle.load()
-		s.LastBackup, _ = m.replica.LastSuccess(replica.TableBackup)
-		s.LastSnapshot, _ = m.replica.LastSuccess(replica.ScheduledSnapshot)
+		s.LastBackup, _ = schedule.TableBackup.LastSuccess(m.replica)
+		s.LastSnapshot, _ = schedule.ScheduledSnapshot.LastSuccess(m.replica)
 		if m.schedule != nil {
 			s.SnapshotInterval = n.cfg.Schedule.Interval
 			s.LogInterval = n.cfg.Schedule.LogInterval

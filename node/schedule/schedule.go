@@ -147,7 +147,7 @@ func (s *Schedule) grace() time.Duration { return min(max(s.interval(), minGrace
 func (s *Schedule) lastSuccess() success {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	recorded, inLineage := s.replica.LastSuccess(replica.ScheduledSnapshot)
+	recorded, inLineage := ScheduledSnapshot.LastSuccess(s.replica)
 	if !inLineage {
 		recorded = time.Time{} // each lineage begins with a snapshot
 	}
@@ -316,7 +316,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
 	s.postpone(s.interval() - time.Since(began))
-	err = s.replica.RecordSuccess(ctx, replica.ScheduledSnapshot, saved.Time)
+	err = ScheduledSnapshot.RecordSuccess(ctx, s.replica, saved.Time)
 	if err == nil {
 		s.mu.Lock()
 		s.last = &success{recorded: saved.Time, at: began}

@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -200,34 +199,4 @@ func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
 		level = min(level, int(reply.Value.FeatureLevel))
 	}
 	return level
-}
-
-// Task identifies a recurring job. Its last success is stored as a cluster label, which survives restarts and leader
-// changes.
-type Task string
-
-// Tasks whose last success is recorded.
-const (
-	TableBackup       Task = "last-backup"
-	ScheduledSnapshot Task = "last-snapshot"
-)
-
-// LastSuccess returns when a task last succeeded on any member, or the zero time. inLineage reports whether that was in
-// the current lineage, rather than before a recovery or an offline restore.
-func (r *Replica) LastSuccess(task Task) (at time.Time, inLineage bool) {
-	view := r.Applied()
-	text, lineage, _ := strings.Cut(view.Label(0, string(task)), " ")
-	at, _ = time.Parse(time.RFC3339Nano, text) // a missing label yields the zero time
-	return at, lineage == view.Lineage.String()
-}
-
-// RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
-func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
-	value := at.UTC().Format(time.RFC3339Nano) + " " + r.Applied().Lineage.String()
-	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: value}
-	err := proposalError(r.Propose(ctx, Internal(), label))
-	if err != nil {
-		return fmt.Errorf("record %s: %w", task, err)
-	}
-	return nil
 }
