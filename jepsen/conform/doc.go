@@ -4,7 +4,7 @@
 // # Recorded scenarios
 //
 // testdata holds conversations recorded from etcd, one JSON file per [Scenario]. [Load] reads them
-// and [Server.Replay] replays one. An expected value is JSON whose strings may contain placeholders
+// and [Client.Replay] replays one. An expected value is JSON whose strings may contain placeholders
 // (${root}; see expand.go) or be tokens (@+1, @uint; see token.go). Scenarios tagged auth or
 // destructive need a server that is discarded afterward. Those tagged quirk record etcd bugs that a
 // server need not copy.

@@ -8,8 +8,10 @@
 //	guest node FLAGS KNOBS
 //	guest recover DRILL KNOBS
 //	guest restore DRILL KNOBS
+//	guest split-brain DRILL KNOBS
 //	guest total-loss LINEAGE KNOBS
 //	guest location
 //	guest client CONFIG
 //	guest operator TASK
+//	guest monitor ENDPOINT...
 package main

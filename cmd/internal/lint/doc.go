@@ -1,6 +1,7 @@
 // Package lint checks the repository rules that standard linters do not cover: imports between
-// layers, the purity of the kernel, the size of files and types, doc comments and links.
+// layers, the purity of the kernel, the types that supported packages expose, credentials in output,
+// duplicate implementations, goroutine leak checks, doc comments, links and quoted messages.
 //
 // It consists only of tests, which "make lint" runs with the build tag "lint".
-// Each rule has a test that shows it rejecting a violation.
+// The tests with the tag "gate" check that the executables build for other platforms.
 package lint

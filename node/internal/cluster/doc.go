@@ -22,7 +22,7 @@
 //	node          a running process
 //	member        a node in the raft configuration: a voter or a learner
 //	standalone    a member that created an empty cluster alone, and has never had another member, a restore or a recovery
-//	idle server a node that is waiting to become a member
+//	idle server   a node that is waiting to become a member
 //	client agent  a node that stores nothing, and proxies requests
 //	replica       the part of a member that runs raft: see package node/internal/replica
 package cluster
