@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is
-// long.
+// A member without a leader reads the member table from its snapshot and log.
 func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		var members [4]*running
