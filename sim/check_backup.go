@@ -188,8 +188,7 @@ func (c *backupChecker) isDisturbed() bool {
 
 // mayNeedBase reports whether the backup may have a gap that lasts until the next snapshot.
 func (c *backupChecker) mayNeedBase() bool {
-	continued := c.lastRange.Last.Index > c.lastRange.First.Index
-	return !c.w.plan.KeepsLog() || !continued || uint64(c.newestBase.Index) <= c.unnoticedAt || c.w.installed > c.recoverable()
+	return !c.w.plan.KeepsLog() || uint64(c.newestBase.Index) <= c.unnoticedAt || c.w.installed > c.recoverable()
 }
 
 // awaitLastWrite is called when the clients have exited. Whatever the faults have done to the backup, it must catch up.
@@ -208,6 +207,10 @@ func (c *backupChecker) awaitLastWrite() {
 
 // checkReplay checks that the cluster had a rebuilt state, and that it is the last one that is not later than the target.
 func (c *backupChecker) checkReplay(r note.Replay) {
+	if r.Rejected {
+		c.checkRejected(r.Target)
+		return
+	}
 	got := r.Reached
 	next := sort.Search(len(c.positions), func(i int) bool { return c.positions[i].Index > got.Index })
 	want := c.positions[max(next-1, 0)]
@@ -223,6 +226,23 @@ func (c *backupChecker) checkReplay(r note.Replay) {
 		c.w.reached(probeBaseInRestore)
 	case !r.Target.Time.IsZero():
 		c.w.reached(probeRebuiltTime)
+	}
+}
+
+// checkRejected checks that the times of the entries and the snapshots are out of order around a rejected time.
+func (c *backupChecker) checkRejected(target replay.Target) {
+	points := slices.Clone(c.positions)
+	for _, s := range listLineage(c.l.archive, c.lineage()).Snapshots {
+		points = append(points, note.Position{Index: s.Index, UnixMilli: s.Time.UnixMilli()})
+	}
+	var lastBefore kernel.LogIndex
+	for _, p := range points {
+		if !isAfter(p, target) {
+			lastBefore = max(lastBefore, p.Index)
+		}
+	}
+	if !slices.ContainsFunc(points, func(p note.Position) bool { return isAfter(p, target) && p.Index <= lastBefore }) {
+		c.violate(anomaly.LostBackup, "the backup of %v was rejected, although that time is in a range and is unambiguous", target)
 	}
 }
 

@@ -56,6 +56,7 @@ func TestBackupCheckerJudgesRequests(t *testing.T) {
 		want     string
 	}{
 		"up to date":          {requests: requests{base(10), log(11, 30)}},
+		"no uploads":          {requests: requests{base(10)}, want: "can only recover entry 10"},
 		"behind":              {requests: requests{base(10), log(11, 29)}, want: "can only recover entry 29"},
 		"snapshot, then log":  {requests: requests{base(10), log(11, 30), base(30), prune(base(10)), prune(log(11, 30))}},
 		"log before snapshot": {requests: requests{base(10), log(11, 30), base(30), prune(log(11, 30))}, want: "remaining snapshot"},
@@ -89,4 +90,13 @@ func TestBackupCheckerRequiresTheExactState(t *testing.T) {
 			assert.Contains(t, details(c.w.violations), want, target)
 		}
 	}
+}
+
+func TestBackupCheckerAllowsRejectingOnlyAmbiguousTimes(t *testing.T) {
+	c := testLocation(t).checker
+	c.observe(note.Position{Lineage: testLineage, Index: 31, UnixMilli: 15})
+	c.checkReplay(note.Replay{Target: replay.Target{Time: time.UnixMilli(20)}, Rejected: true})
+	assert.Empty(t, c.w.violations)
+	c.checkReplay(note.Replay{Target: replay.Target{Time: time.UnixMilli(10)}, Rejected: true})
+	assert.Contains(t, details(c.w.violations), "was rejected")
 }

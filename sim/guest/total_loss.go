@@ -59,6 +59,9 @@ func (b backupReader) rebuild(target replay.Target) *replay.Result {
 	_, ambiguous := errors.AsType[*replay.AmbiguousTimeError](err)
 	missing, _ := errors.AsType[*replay.UnrecoverableError](err)
 	if !target.Time.IsZero() && (ambiguous || missing != nil && missing.Cause == nil) {
+		if slices.ContainsFunc(b.ranges, func(r replay.Range) bool { return r.Contains(target) }) {
+			sendJSON(note.Rebuilt, note.Replay{Target: target, Rejected: true})
+		}
 		return nil
 	}
 	must("rebuild "+target.String(), err)

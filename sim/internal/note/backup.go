@@ -47,4 +47,6 @@ type Replay struct {
 	EndsRange bool
 	// Restoring is set if the state has an unfinished restore, and is that of a snapshot.
 	Restoring bool
+	// Rejected is set instead of the result if the target is a time within a range, and could not be rebuilt.
+	Rejected bool
 }
