@@ -135,7 +135,7 @@ func (r *Reconciler) reasonToWait(
 }
 
 // isSettingUp reports whether the cluster is known not to be set up yet. An empty state is no proof of that until an
-// entry of this term is applied, because a leader that has just started has not replayed its log.
+// entry of this term is applied, because a leader that has just started has not applied its last entries.
 func (r *Reconciler) isSettingUp() bool {
 	isCurrent := r.roster.LastCommandTerm() == r.roster.Raft().CurrentTerm() // read first, so that the table is at least as new
 	_, setUp := r.roster.Table()

@@ -236,7 +236,10 @@ func (r *Replica) offersState() bool {
 	if !r.raft.isLeader() || r.appliedIndex() <= 1 {
 		return false
 	}
-	// A follower that merely lags receives a file. It may need snapshots repeatedly, and each would hold old versions in memory.
+	if r.stores.stateReaders.Load() > 0 {
+		return false // each transfer keeps old versions in memory
+	}
+	// raft does not reveal the recipient, so the offer holds while any peer has acknowledged no entries in this term.
 	isNew := func(s raft.Server) bool {
 		return s.ID != members.ServerID(r.cfg.ID) && r.transport.Progress(s.ID).Match <= 1
 	}

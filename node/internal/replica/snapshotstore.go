@@ -49,7 +49,9 @@ func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	}
 	meta.Size = snapshot.EncodedSize(func([]byte) {})
 	reader, writer := io.Pipe()
+	s.stores.stateReaders.Add(1)
 	go func() { // also ends if the reader is closed
+		defer s.stores.stateReaders.Add(-1)
 		_, err := snapshot.WriteTo(writer)
 		writer.CloseWithError(err)
 	}()

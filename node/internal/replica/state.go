@@ -17,8 +17,8 @@ import (
 	"holdfast/node/internal/watch"
 )
 
-// state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
-// without locking, or hold mu to read the kernel.
+// state guards the kernel. Once raft has started, only its apply goroutine applies entries. Other goroutines either use an
+// immutable view without locking, or hold mu to read the kernel.
 type state struct {
 	mu         sync.Mutex
 	kernel     *kernel.State

@@ -46,7 +46,7 @@ func (r *Replica) Status() Status {
 		State:       strings.ToLower(rf.State().String()),
 		Term:        rf.CurrentTerm(),
 		Applied:     kernel.LogIndex(r.state.appliedIndex.Load()),
-		Commit:      kernel.LogIndex(rf.CommitIndex()),
+		Commit:      kernel.LogIndex(max(rf.CommitIndex(), r.appliedIndex())), // raft starts at 0
 		Started:     r.started,
 		Ready:       r.gate.checkServing() == nil,
 		DiskOverdue: r.timing.Overdue(),

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/invariant"
 	"holdfast/kernel"
@@ -37,6 +38,7 @@ type stores struct {
 
 	endAtOpen     members.LogPosition // the last entry in the log or in a snapshot
 	snapshotCache snapshotCache
+	stateReaders  atomic.Int32 // transfers of the applied state; see snapshotStore
 }
 
 // openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
