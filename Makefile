@@ -127,6 +127,19 @@ guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to i
 bench: build ## benchmark against etcd (about 7 minutes)
 	bin/holdfast-bench run
 
+# PREVIOUS is the latest release before this commit. Until there is one, it is a commit with the formats of 0.1.0.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo c7f008a2)
+
+.PHONY: upgrade
+upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, under load (about 5 minutes)
+	rm -rf .cache/previous
+	git clone --quiet --shared --no-checkout . .cache/previous
+	commit=$$(git rev-parse --verify '$(PREVIOUS)^{commit}') && git -C .cache/previous checkout --quiet --detach $$commit
+	$(TOOL) $(GO) -C .cache/previous build -o '$(CURDIR)/bin/holdfast-previous' ./cmd/holdfast
+	rm -rf .cache/previous
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
+	bin/holdfast-jepsen run --preset upgrade --previous bin/holdfast-previous $(TESTARGS)
+
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	$(TOOL) $(GO) build -tags faults -o bin/holdfast-faults ./cmd/holdfast
 

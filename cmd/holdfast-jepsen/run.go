@@ -71,6 +71,7 @@ Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 			program.Text("member-flags", "", "additional `FLAGS` for each member, separated by spaces"),
 			program.Text("faults", experiment.Faults,
 				"executable `FILE` built by \"make faults\", for power cuts and disk faults"),
+			program.Text("previous", "", "executable `FILE` of an earlier build, for the preset \"upgrade\""),
 			program.Text("mutant", "",
 				"build and test a daemon with the simulator's mutant `ID` instead of --bin; requires the source tree"),
 		},
@@ -114,11 +115,18 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	}
 	cfg.TLS = cfg.TLS || r.Bool("tls")
 	cfg.Auth = cfg.Auth || r.Bool("auth")
-	cfg.Gossip = r.Bool("gossip")
+	cfg.Gossip = cfg.Gossip || r.Bool("gossip")
 	cfg.Loopback = r.Bool("loopback")
 	cfg.StrictReads = r.Bool("strict-reads")
 	cfg.Program = r.Program
 	cfg.FaultsPath = r.String("faults")
+	if r.IsSet("previous") {
+		previous, err := process.FromPath(r.String("previous"))
+		if err != nil {
+			return cfg, err
+		}
+		cfg.PreviousPath = previous.Path
+	}
 	cfg.Dir = r.Dir
 	cfg.Progress = r.Progress
 	if !r.IsSet("workload") && cfg.SupportsV3() {

@@ -41,6 +41,8 @@ type node struct {
 	*process.Node
 	agent     bool
 	namespace *process.Namespace
+	// executable is the path of the installed build.
+	executable string
 
 	// The following fields are nil except in a production run.
 	disk   *process.Disk
@@ -121,6 +123,8 @@ func (c *cluster) form(ctx context.Context) error {
 		if err := c.network.attach(ctx, c.cfg, n, name); err != nil {
 			return err
 		}
+		n.executable = cmp.Or(c.cfg.PreviousPath, c.cfg.Program.Path)
+		n.Program.Path = n.executable
 		n.Client = c.admin
 		if c.cfg.TLS {
 			n.ClientURL = "https://" + process.Addr(n.ClientURL)
@@ -192,7 +196,7 @@ func (c *cluster) issueCertificates(ctx context.Context) (err error) {
 // certTool returns the path of a Holdfast executable.
 func (c *cluster) certTool() string {
 	if c.cfg.holdfast() {
-		return c.cfg.Program.Path
+		return cmp.Or(c.cfg.PreviousPath, c.cfg.Program.Path)
 	}
 	return c.cfg.FaultsPath
 }
@@ -225,7 +229,7 @@ func (c *cluster) flags(n *node) (flags []string) {
 
 // launch starts a node's process. If plan is not nil, it uses the executable that injects disk faults.
 func (c *cluster) launch(n *node, plan *faults.Plan) error {
-	n.Program.Path = c.cfg.Program.Path
+	n.Program.Path = n.executable
 	n.Env = c.cfg.Program.Env
 	if plan != nil {
 		text, err := json.Marshal(plan)

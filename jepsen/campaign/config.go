@@ -22,6 +22,9 @@ type Config struct {
 	// FaultsPath is a Holdfast executable built with the tag "faults". A member runs it during a power cut or disk
 	// fault. It also creates the certificates for etcd.
 	FaultsPath string
+	// PreviousPath is an earlier Holdfast executable, which the nodes run until the nemesis "upgrade" replaces it. Program
+	// must then have the same feature level as this build.
+	PreviousPath string
 	// Flags are appended to each member's command line.
 	Flags []string
 	// Dir is an existing empty directory for data, logs and the history.
@@ -97,6 +100,11 @@ func Presets() map[string]Config {
 	production.Auth = true
 	production.Soak = true
 	production.Production = true
+	upgrade := preset(3, time.Minute, 10*time.Second, "upgrade")
+	upgrade.Agents = 1
+	upgrade.TLS = true
+	upgrade.Auth = true
+	upgrade.Gossip = true
 	return map[string]Config{
 		"mixed":      mixed,
 		"members":    preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
@@ -107,6 +115,7 @@ func Presets() map[string]Config {
 		"powercut":   powerCut,
 		"soak":       soak,
 		"production": production,
+		"upgrade":    upgrade,
 	}
 }
 
@@ -118,6 +127,7 @@ func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Soak }
 
 // Validate returns an error if the configuration is invalid or not supported by the program.
 func (cfg *Config) Validate() error {
+	upgrades := slices.Contains(cfg.Nemeses, "upgrade")
 	switch {
 	case cfg.Nodes < 1 || cfg.Nodes > process.MaxMembers || cfg.Agents < 0 || cfg.Agents > process.MaxMembers:
 		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each",
@@ -136,6 +146,12 @@ func (cfg *Config) Validate() error {
 	case !cfg.holdfast() && !cfg.Production && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):
 		return fmt.Errorf("TLS, authentication, gossip, client agents and soak tests are not supported with %s; specify a holdfast executable",
 			cfg.Program.Title)
+	case upgrades && (len(cfg.Nemeses) > 1 || cfg.Nodes < 3 || cfg.Soak):
+		return errors.New("an upgrade requires at least 3 members, and does not support other nemeses or soak tests")
+	case upgrades:
+		return nil
+	case cfg.PreviousPath != "":
+		return errors.New("only an upgrade uses an earlier build; specify --preset upgrade")
 	}
 	for _, name := range cfg.Nemeses {
 		if valid := nemesesFor(cfg.Production); !slices.Contains(valid, name) {

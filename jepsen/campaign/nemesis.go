@@ -36,7 +36,8 @@ type runs int
 const (
 	workloadRuns   runs = iota // it uses the v2 API or Holdfast's own features, or affects a majority
 	productionRuns             // it uses the v3 API or the members' own file systems
-	allRuns
+	allRuns                    // both of the above
+	upgradeRuns                // it is the only nemesis of its run
 )
 
 // requirement returns an error if a nemesis cannot be used in a run.
@@ -66,6 +67,7 @@ var nemeses = []nemesis{
 	{name: "replace", inject: replace, runs: productionRuns},
 	{name: "certificates", inject: renewCertificates, runs: productionRuns},
 	{name: "snapshot", inject: downloadSnapshot, runs: productionRuns},
+	{name: "upgrade", inject: upgrade, needs: []requirement{needsHoldfast, needsTwoBuilds}, graceful: true, runs: upgradeRuns},
 }
 
 // Nemeses returns the names of all nemeses.
@@ -79,7 +81,7 @@ func Nemeses() (list []string) {
 // nemesesFor returns the names of the nemeses for production runs, or for the other runs.
 func nemesesFor(production bool) (list []string) {
 	for _, n := range nemeses {
-		if n.runs == allRuns || (n.runs == productionRuns) == production {
+		if n.runs == allRuns || n.runs == productionRuns && production || n.runs == workloadRuns && !production {
 			list = append(list, n.name)
 		}
 	}

@@ -38,6 +38,7 @@ func TestCampaignDetectsFailures(t *testing.T) {
 		"skipped syncs":    testSkippedSyncs,
 		"failed start":     testFailedStart,
 		"broken cluster":   testBrokenCluster,
+		"no upgrade":       testUpgradeToSameBuild,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -89,6 +90,15 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 	assert.ErrorContains(t, err, "no operation was checked")
 	_, err = checkProgress(&Result{})
 	assert.ErrorContains(t, err, "no write")
+}
+
+func testUpgradeToSameBuild(t *testing.T, config func(*testing.T, string) Config) {
+	cfg := config(t, "upgrade")
+	_, err := Run(t.Context(), cfg)
+	assert.ErrorContains(t, err, "requires an earlier build")
+	cfg.PreviousPath = cfg.Program.Path
+	_, err = Run(t.Context(), cfg)
+	assert.ErrorContains(t, err, "is identical to")
 }
 
 func testSkippedSyncs(t *testing.T, config func(*testing.T, string) Config) {
