@@ -7,6 +7,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,9 +15,11 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/clustertest"
+	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/internal/replica"
 	"holdfast/node/replay"
 	"holdfast/node/schedule"
 
@@ -246,6 +249,30 @@ func TestLongOutagesLeaveGapsButKeepRetention(t *testing.T) {
 		assert.NoFileExists(t, oldLog)
 		assert.Subset(t, c.files("log-*/*"), others)
 	})
+}
+
+func TestHigherFeatureLevelGetsOneBaseDespiteRestarts(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startBackedUp(t, members, time.Hour)
+			require.Empty(t, c.files("base-*"))
+
+			// One build cannot raise the level, so lower the level of the saved snapshots instead.
+			c.fails.Store(true)
+			label := &kernel.SetLabel{Name: "snapshot-feature-level", Value: strconv.Itoa(kernel.BuildFeatureLevel - 1)}
+			_, err := node.ReplicaOf(c.Leader().Member()).Propose(t.Context(), replica.Internal(), label)
+			require.NoError(t, err)
+			for range 3 {
+				leader := c.Leader()
+				leader.Stop()
+				c.fails.Store(false)
+				leader.Start()
+				time.Sleep(5 * logInterval)
+				c.requireBackup(c.write(1, 2*logInterval), 0)
+				assert.Len(t, c.files("base-*"), 1)
+			}
+		})
+	}
 }
 
 func TestBackupRepairsDamagedAndDeletedFiles(t *testing.T) {

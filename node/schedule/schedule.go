@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -92,9 +93,7 @@ type Schedule struct {
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
 	evictedLog atomic.Uint64
 
-	// These fields are used only by saveBaseIfNeeded.
-	baseNotBefore time.Time
-	baseLevel     int // the feature level for which the log has a base
+	baseNotBefore time.Time // used only by saveBaseIfNeeded
 
 	mu   sync.Mutex
 	last *success // nil until this member has caught up
@@ -109,12 +108,11 @@ type success struct {
 // New returns a schedule. Run starts it.
 func New(cfg Config, r *replica.Replica) *Schedule {
 	s := &Schedule{
-		cfg:       cfg,
-		replica:   r,
-		started:   time.Now(),
-		saving:    make(chan struct{}, 1),
-		listings:  semaphore.NewWeighted(maxListings),
-		baseLevel: r.FeatureLevel(),
+		cfg:      cfg,
+		replica:  r,
+		started:  time.Now(),
+		saving:   make(chan struct{}, 1),
+		listings: semaphore.NewWeighted(maxListings),
 	}
 	s.uploader = newUploader(s)
 	return s
@@ -237,12 +235,10 @@ func (s *Schedule) AwaitLastUpload() {
 // saveBaseIfNeeded saves an extra snapshot if no base leads to the newest log files. It also does so when the feature level
 // has risen, so that recent states do not depend on how an earlier release applied its entries.
 func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
-	level := s.replica.FeatureLevel()
-	s.baseLevel = cmp.Or(s.baseLevel, level)
 	if _, uploading := s.LogStatus(); !uploading {
 		return
 	}
-	needed := s.uploader.needsBase() || level > s.baseLevel
+	needed := s.uploader.needsBase() || s.replica.FeatureLevel() > s.savedLevel()
 	if !needed || time.Now().Before(s.baseNotBefore) {
 		return
 	}
@@ -250,13 +246,39 @@ func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
 	defer cancel()
 	pause := maxRetryPause
 	if _, err := s.save(attempt, s.replica.Status().Applied, replay.ExtraBase); err == nil {
-		s.baseLevel = level
 		pause = basePause
 	} else if ctx.Err() == nil {
 		s.baseErr.Store(&err)
 		s.cfg.Log.WarnRecurring("the snapshot that resumes the backup in "+s.cfg.Location+" failed and will be retried", err)
 	}
 	s.baseNotBefore = time.Now().Add(min(s.interval(), pause))
+}
+
+// levelLabel is the cluster label with the highest feature level of a saved snapshot. A member cannot track that itself: an
+// upgrade restarts it, and another member may save the snapshot.
+const levelLabel = "snapshot-feature-level"
+
+// savedLevel returns the value of levelLabel. The first level needs no label.
+func (s *Schedule) savedLevel() int {
+	level, err := strconv.Atoi(s.replica.Applied().Label(0, levelLabel))
+	if err != nil {
+		return 1
+	}
+	return level
+}
+
+// recordLevel raises levelLabel. A failure costs only another base, so it does not fail the snapshot.
+func (s *Schedule) recordLevel(ctx context.Context, level int) {
+	if level <= s.savedLevel() {
+		return
+	}
+	result, err := s.replica.Propose(ctx, replica.Internal(), &kernel.SetLabel{Name: levelLabel, Value: strconv.Itoa(level)})
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	if err != nil {
+		s.cfg.Log.InfoRecurring("cannot record the feature level of a snapshot", err)
+	}
 }
 
 // onTick saves a snapshot if this member is the leader and one is due, and records the result for Warnings.
@@ -388,6 +410,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 	if err := s.fitsExtraSnapshot(kind); err != nil {
 		return saved, err
 	}
+	level := s.replica.FeatureLevel() // read first, so that the snapshot is at least as new
 	// Index 0 would accept entries that are not committed.
 	state, err := s.replica.ExportSnapshot(max(index, 1))
 	if err != nil {
@@ -410,6 +433,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 	}
 	s.baseErr.Store(nil)
 	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, saved.Revision, s.cfg.Location)
+	s.recordLevel(ctx, level)
 	return saved, nil
 }
 

@@ -152,6 +152,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) (int, error) {
 		}
 		if levelBefore < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
 			f.cfg.notifyReached(ProbeFeatureLevel)
+			f.cfg.Log.Infof("upgrade: the cluster has reached feature level %d, so its members can no longer be rolled back",
+				s.kernel.ClusterFeatureLevel())
 		}
 		term = l.Term
 		out[i] = f.recordApplied(l, done)
