@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
 	"holdfast/cmd/internal/program"
+	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/health"
 	"holdfast/node/replay"
@@ -170,6 +171,8 @@ func (l *backupLocation) explain(err error) error {
 		advice = "specify the cluster's --snapshot-location, or a copy of it"
 	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
 		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
+	case errors.Is(err, kernel.ErrNewerVersion): // the nearest point would lose writes that are recoverable
+		advice = adviceNewerBinary
 	case errors.As(err, &unrecoverable):
 		advice = l.nearestAdvice(unrecoverable)
 		if unrecoverable.Cause == nil {

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd/inspect"
+	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/replay"
 
@@ -39,4 +40,12 @@ func TestDeletionHintSelectsTheDeletedKeys(t *testing.T) {
 		}
 		assert.Contains(t, h.deletionHint(filter.Describe(events)), "holdfast import "+want+" --v3 revision-7.snap\n")
 	}
+}
+
+func TestBackupOfLaterReleaseSuggestsUpgradeInsteadOfEarlierPoint(t *testing.T) {
+	location := &backupLocation{cmd: &cli.Command{Name: "holdfast"}, name: "backup"}
+	err := location.explain(&replay.UnrecoverableError{Before: &replay.Point{Revision: 7}, Cause: kernel.ErrNewerVersion})
+	assert.ErrorContains(t, err, adviceNewerBinary)
+	assert.NotContains(t, err.Error(), "--at")
+	assert.Contains(t, restoreAdvice(kernel.ErrNewerVersion, ""), adviceNewerBinary)
 }

@@ -153,6 +153,9 @@ func saveAdvice(err error, writeFailed bool) string {
 	return "nothing was saved; try again"
 }
 
+// adviceNewerBinary is the advice for a file that a later release wrote.
+const adviceNewerBinary = "upgrade this holdfast binary to the version that created the file"
+
 // snapshotInspect implements "snapshot inspect".
 func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
@@ -172,7 +175,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		advice := `do not restore this file; use an intact file created by "holdfast snapshot save"`
 		if errors.Is(err, kernel.ErrNewerVersion) {
-			advice = "upgrade this holdfast binary to the version that created the snapshot"
+			advice = adviceNewerBinary
 		}
 		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}

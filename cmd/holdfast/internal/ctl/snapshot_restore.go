@@ -43,6 +43,14 @@ func snapshotRestoreCommand() *cli.Command {
 	}
 }
 
+// restoreAdvice returns the advice for a snapshot that cannot be read. otherwise applies unless a later release wrote it.
+func restoreAdvice(err error, otherwise string) string {
+	if errors.Is(err, kernel.ErrNewerVersion) {
+		return "nothing was changed; " + adviceNewerBinary
+	}
+	return "nothing was changed; " + otherwise
+}
+
 // snapshotRestore implements "snapshot restore". It verifies the file, asks for confirmation and saves the current data
 // before it uploads the file.
 func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
@@ -69,7 +77,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	meta, info, err := archive.Verify(file)
 	if err != nil {
 		return commandError("snapshot restore", args[0], stripPath(err),
-			`nothing was changed; specify a file created by "holdfast snapshot save"`)
+			restoreAdvice(err, `specify a file created by "holdfast snapshot save"`))
 	}
 	r, err := confirmRestore(ctx, cmd, c, args[0], info)
 	if err != nil {
