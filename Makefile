@@ -127,6 +127,12 @@ guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to i
 bench: build ## benchmark against etcd (about 7 minutes)
 	bin/holdfast-bench run
 
+# The packages share golden files, so they run one at a time. internal/golden checks the examples of the others.
+.PHONY: golden
+golden: ## regenerate the golden files of the storage and wire formats (see CONTRIBUTING.md)
+	$(TOOL) $(GO) test -p 1 -vet=off $(sort $(dir $(shell grep -rl '"holdfast/internal/golden"' ./kernel ./node ./transport ./wal))) \
+	  ./internal/golden -run '^TestFormat' -rewrite
+
 # PREVIOUS is the latest release before this commit. Until there is one, it is a commit with the formats of 0.1.0.
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo c7f008a2)
 

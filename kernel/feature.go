@@ -9,9 +9,9 @@ import (
 // BuildFeatureLevel is the highest feature level whose commands this build can apply. Level 1 is the first release, and
 // includes every command so far. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
 //
-// A member stops at an entry that it cannot decode. So to add an operation, or to change how one is encoded or applied,
-// increment this constant, and use the change only once [State.ClusterFeatureLevel] has reached it. The leader raises
-// the cluster's level when all members report a build that supports it.
+// A member stops at an entry that it cannot decode. So a new operation needs a new level, and may be proposed only once
+// [State.ClusterFeatureLevel] has reached it; see "Adding a command" in CONTRIBUTING.md. The leader raises the cluster's
+// level when all members report a build that supports it.
 const BuildFeatureLevel = 1
 
 // Lineage is a random ID that a cluster receives when it is created. A disaster recovery starts a new lineage.

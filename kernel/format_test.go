@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/golden"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
@@ -212,19 +213,14 @@ func formatSnapshot(t *testing.T) string {
 
 // TestFormatMatchesGoldenFile compares the annotated examples in testdata/format.txt with what the code writes.
 func TestFormatMatchesGoldenFile(t *testing.T) {
-	const golden = "testdata/format.txt"
-	got := strings.Join([]string{
-		"# opening\n" + formatOpening(t), "# batch\n" + formatBatch(t), "# command\n" + formatCommand(t),
-		"# member\n" + formatMember(t), "# event\n" + formatEvent(t), "# secret\n" + formatSecret(t),
-		"# access\n" + formatAccess(t), "# snapshot\n" + formatSnapshot(t),
-	}, "\n")
-	if *rewrite {
-		require.NoError(t, os.WriteFile(golden, []byte(got), 0o644))
-		return
+	for name, format := range map[string]func(*testing.T) string{
+		"opening": formatOpening, "batch": formatBatch, "command": formatCommand, "member": formatMember,
+		"event": formatEvent, "secret": formatSecret, "access": formatAccess, "snapshot": formatSnapshot,
+	} {
+		var s golden.Section
+		s.Linef("%s", strings.TrimSpace(format(t)))
+		s.Check(t, "kernel/testdata/format.txt", name)
 	}
-	want, err := os.ReadFile(golden)
-	require.NoError(t, err)
-	assert.Equal(t, string(want), got, "if the change is intended, run the test with -rewrite")
 }
 
 // docs/internals/formats.md states the limits that the decoders enforce.

@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,15 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/golden"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-var rewrite = flag.Bool("rewrite", false,
-	"regenerate the expected output in testdata/scripts and testdata/format.txt; commit only changes that you can explain")
 
 // TestScriptsProduceExpectedOutput runs testdata/scripts/*.txt. A line is a command, a comment (#), empty, or, if
 // indented, the expected output of the command above it. Blanks separate the words of a
@@ -33,7 +30,7 @@ func TestScriptsProduceExpectedOutput(t *testing.T) {
 			want, err := os.ReadFile(file)
 			require.NoError(t, err)
 			got := play(t, string(want))
-			if *rewrite {
+			if *golden.Rewrite {
 				require.NoError(t, os.WriteFile(file, []byte(got), 0o644))
 				return
 			}

@@ -19,13 +19,6 @@ func claim(length uint32) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-func TestFrameFormat(t *testing.T) {
-	b := frame{kind: KindVote | responseBit, number: 0x0102, payload: []byte("123456789")}.append(nil)
-	require.Equal(t, "\x82\x02\x01\x00\x00\x09\x00\x00\x00\x83\x92\x06\xe3", string(b[:13]))
-	require.Equal(t, crc32.Checksum(b[:13], castagnoli), binary.LittleEndian.Uint32(b[13:]))
-	require.Equal(t, "123456789", string(b[17:]))
-}
-
 func TestReadMessage(t *testing.T) {
 	var buf bytes.Buffer
 	require.NoError(t, WriteMessage(&buf, KindCall, []byte("text")))

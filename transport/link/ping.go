@@ -25,6 +25,11 @@ type ping struct {
 	UnixNano int64
 }
 
+func (p *ping) encode() []byte {
+	payload, _ := binary.Append(nil, binary.LittleEndian, p) // cannot fail: all fields have a fixed size
+	return payload
+}
+
 // Sample is what one ping has measured.
 type Sample struct {
 	RoundTrip time.Duration
@@ -128,8 +133,7 @@ func (l *Link) sendPing(ln *lane) {
 		p.Held = now.Sub(l.echo.arrived)
 		l.echo = echo{}
 	}
-	payload, _ := binary.Append(nil, binary.LittleEndian, &p) // cannot fail: all fields have a fixed size
-	_ = ln.enqueue(frame{kind: kindPing, payload: payload})   // a lane that is closed needs no ping
+	_ = ln.enqueue(frame{kind: kindPing, payload: p.encode()}) // a lane that is closed needs no ping
 }
 
 // receivePing records the contents of a ping. It returns an error if the link must be closed.

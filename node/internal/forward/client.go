@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -88,7 +87,7 @@ func (c *Client) Propose(ctx context.Context, id request.ID, command []byte) (re
 // ReadIndex requests a read index from the leader. The request carries this member's term, which confirms the leader for
 // the reads that have arrived before the call. It must not be shared with later reads.
 func (c *Client) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
-	body, err := c.roundTrip(ctx, link.KindReadIndex, binary.AppendUvarint(nil, c.follower.Term()))
+	body, err := c.roundTrip(ctx, link.KindReadIndex, EncodeTerm(c.follower.Term()))
 	if errors.Is(err, request.ErrUnknown) {
 		// Reads have no side effects, so replace ErrUnknown with an error that lets the caller retry.
 		return 0, fmt.Errorf("%w (%v)", request.ErrNoLeader, err)

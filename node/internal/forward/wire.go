@@ -96,7 +96,10 @@ func decodeIndex(b []byte) (kernel.LogIndex, uint64, error) {
 	return kernel.LogIndex(index), term, nil
 }
 
-// DecodeTerm decodes a payload that consists of a term as an unsigned varint.
+// EncodeTerm returns a payload that consists of a term as an unsigned varint.
+func EncodeTerm(term uint64) []byte { return binary.AppendUvarint(nil, term) }
+
+// DecodeTerm decodes the result of [EncodeTerm].
 func DecodeTerm(b []byte) (uint64, error) {
 	term, size := binary.Uvarint(b)
 	if size <= 0 || size != len(b) {

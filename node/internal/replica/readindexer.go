@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"runtime"
@@ -353,7 +352,7 @@ func (ri *readIndexer) requestTerm(ctx context.Context, server raft.Server) (uin
 
 // serveTerm responds with this member's term. It does not wait for raft, which may be busy with the disk or a snapshot.
 func (ri *readIndexer) serveTerm(req *link.Request) {
-	req.Respond(binary.AppendUvarint(nil, ri.raft.confirmedTerm()))
+	req.Respond(forward.EncodeTerm(ri.raft.confirmedTerm()))
 }
 
 func (ri *readIndexer) linkToServer(server raft.Server) *link.Link {
