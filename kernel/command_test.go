@@ -239,7 +239,7 @@ func TestInvalidCommandEncodingsAreRejected(t *testing.T) {
 		{"family 0", command(0, 1), ErrMalformed},
 		{"operation 0", command(1, 0), ErrMalformed},
 		{"newer family", command(9, 1, 1, 2, 3), ErrNewerVersion},
-		{"newer key operation", command(1, 9, 1, 2, 3), ErrNewerVersion},
+		{"newer key operation", command(1, 99, 1, 2, 3), ErrNewerVersion},
 		{"newer cluster operation", command(2, 31), ErrNewerVersion},
 		{"a field where none belongs", command(1, 8, 1), ErrMalformed},
 		{"unknown flags", command(1, 1, 0, 16, 2, '/', 'a', 0, 0, 0, 0), ErrMalformed},
