@@ -58,8 +58,8 @@ type Config struct {
 	Soak bool
 	// Production makes a soak test resemble a deployment. The members are configured as in docs/guides/production.md,
 	// and each has its own file system, 1 GiB of memory, and round trips of 2 ms to the others. Faults last longer and
-	// affect one member, which is the leader in every second round. Only the v3 API is used, and Workloads must be
-	// empty. It requires root privileges.
+	// most affect one member, which is the leader in every second round. At the end, Holdfast is restored from its
+	// continuous backup. Only the v3 API is used, and Workloads must be empty. It requires root privileges.
 	Production bool
 	// Applications use the store during a production run. The keys are their names in the results.
 	Applications map[string]Application

@@ -64,6 +64,7 @@ var nemeses = []nemesis{
 	{name: "backup", inject: backup, needs: []requirement{needsHoldfast}},
 	{name: "host-crash", inject: hostCrash, runs: productionRuns},
 	{name: "slow-disk", inject: slowDisk, runs: productionRuns},
+	{name: "shared-stall", inject: sharedStall, runs: productionRuns},
 	{name: "replace", inject: replace, runs: productionRuns},
 	{name: "certificates", inject: renewCertificates, runs: productionRuns},
 	{name: "snapshot", inject: downloadSnapshot, runs: productionRuns},

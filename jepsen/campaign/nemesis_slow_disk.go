@@ -28,6 +28,30 @@ func slowDisk(ctx context.Context, in *injection) error {
 	})
 }
 
+// sharedStall blocks the syncs of all members at the same time, like a stall of the storage system that they share. The
+// longest stall is the one that docs/reference/guarantees.md describes as only a delay.
+func sharedStall(ctx context.Context, in *injection) error {
+	victims, err := in.claim(ctx, in.members(), in.cfg.Nodes)
+	if err != nil {
+		return err
+	}
+	for _, length := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second} {
+		in.describe("all disks stall for %v", length)
+		err := each(victims, func(n *node) error {
+			// A delayed sync returns as soon as strace detaches.
+			return in.delaySyncs(n, length, func() error {
+				process.Sleep(ctx, length)
+				return nil
+			})
+		})
+		if err != nil {
+			return err
+		}
+		process.Sleep(ctx, settleTime)
+	}
+	return nil
+}
+
 // delaySyncs adds delay to each sync of n while it calls during.
 func (c *cluster) delaySyncs(n *node, delay time.Duration, during func() error) error {
 	tracer := process.Other(c.cfg.Dir, "strace", "strace",

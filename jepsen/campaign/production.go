@@ -109,7 +109,8 @@ func (c *cluster) productionFlags(n *node) []string {
 	// With Holdfast's default of 100,000 entries, an hour would cover only two cycles of the log's disk usage.
 	flags := []string{"--client-cert-auth", "--snapshot-count", "10000"}
 	if c.cfg.holdfast() {
-		return append(flags, "--snapshot-location", c.file("backups"), "--snapshot-interval", "1h", "--snapshot-retain", "24")
+		// With hourly snapshots, the final rebuild would replay only the last minutes of the log.
+		return append(flags, "--snapshot-location", c.file("backups"), "--snapshot-log-interval", "10s", "--snapshot-interval", "24h")
 	}
 	// etcd's default tokens do not survive a restart, which demotes Patroni's primary.
 	tokens := "jwt,sign-method=ES256,ttl=24h,priv-key=" + c.file(jepsen.Root+".key")
@@ -177,7 +178,7 @@ func (c *cluster) moveLeader(ctx context.Context, target *node) error {
 	})
 }
 
-// runProduction runs the applications, the writer and the nemeses, and then checks the members' data.
+// runProduction runs the applications, the writer and the nemeses, and then checks the members' data and the backup.
 func (r *runner) runProduction(ctx context.Context, enabled []nemesis) error {
 	stopApplications, err := r.startApplications(ctx)
 	if err != nil {
@@ -192,6 +193,10 @@ func (r *runner) runProduction(ctx context.Context, enabled []nemesis) error {
 	w.finish(ctx)
 	r.report("availability", len(r.result.Faults), r.result.checkPauses())
 	r.report("hashes", r.cfg.Nodes, r.compareV3Hashes(ctx))
+	if r.cfg.holdfast() {
+		keys, err := r.checkBackup(ctx)
+		r.report("backup", keys, err)
+	}
 	r.report("exits", len(r.nodes), each(r.nodes, (*node).stop))
 	return nil
 }

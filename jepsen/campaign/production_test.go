@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
 // everySecond returns the times of acknowledgments during 100 seconds, except between each pair of gaps.
@@ -51,6 +52,21 @@ none             2      15.0  1.0
 	assert.NoError(t, result.checkPauses())
 	result.acknowledgments[storeClient] = acknowledgments{everySecond(50, 54), everySecond(50, 55), everySecond()}
 	assert.ErrorContains(t, result.checkPauses(), "writes paused for 4s between faults")
+}
+
+func TestCompareKeysFindsDifferences(t *testing.T) {
+	key := []byte("a")
+	want := []*mvccpb.KeyValue{{Key: key}}
+	assert.NoError(t, compareKeys(want, []*mvccpb.KeyValue{{Key: key}}))
+	for name, got := range map[string][]*mvccpb.KeyValue{
+		"missing key": nil,
+		"extra key":   {{Key: key}, {Key: []byte("b")}},
+		"value":       {{Key: key, Value: []byte("x")}},
+		"revision":    {{Key: key, ModRevision: 1}},
+		"lease":       {{Key: key, Lease: 1}},
+	} {
+		assert.Error(t, compareKeys(want, got), name)
+	}
 }
 
 func TestPresetsAreValid(t *testing.T) {

@@ -129,6 +129,7 @@ func (r *runner) logf(format string, args ...any) {
 var anomalies = map[string]anomaly.Kind{
 	"hashes":       anomaly.Divergence,
 	"ledger":       anomaly.LostWrite,
+	"backup":       anomaly.LostWrite,
 	"growth":       anomaly.ResourceLeak,
 	"exits":        anomaly.Crash,
 	"recovery":     anomaly.Unavailability,
