@@ -17,10 +17,13 @@ PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jep
 .DEFAULT_GOAL := help
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
-.PHONY: help build simulator demo console dist run cluster test check nightly lint race integration fuzz sim guest bench faults alerts patroni soak etcd35 etcd37 etcdv3 release clean
+.PHONY: help run cluster demo build simulator guest faults etcd35 etcd37 console dist clean
+.PHONY: test check nightly lint race integration fuzz sim golden alerts packages upgrade jepsen etcdv3 patroni bench soak release
 
-help: ## list the available targets
-	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help:
+	@echo 'Durations are for two CPU cores. docs/internals/testing.md describes the tests and the tools that they need.'
+	@awk -F ':.*## ' '/^##@/{print "\n" substr($$0, 5)} /^[a-z0-9%-]+:.*## /{sub(/%/, "STAGE", $$1); printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@echo '  The stages are: $(STAGES)'
 
 # Builds are reproducible: the same commit produces identical binaries in any directory.
 BUILDFLAGS = $(COMPILE) -buildvcs=auto -o bin/
@@ -31,7 +34,25 @@ TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)
 GOTOOL     = $(GO) tool -modfile=.ci/tools/go.mod
 
-build: simulator ## build all executables into bin/
+##@ Try Holdfast
+
+# Build only the daemon, because the tools would double the build time.
+run: ## build and run a single node on 127.0.0.1:2379
+	$(BUILD) ./cmd/holdfast
+	exec bin/holdfast agent
+
+cluster: ## run a local three-node cluster (stop it with Ctrl-C)
+	$(BUILD) ./cmd/holdfast
+	exec .ci/cluster
+
+# go list downloads the dependencies of the guest, which must be present before they can be patched.
+demo: simulator ## watch the simulator find, shrink and explain a real Raft bug (about 5 minutes)
+	@GOOS=wasip1 GOARCH=wasm $(GO) list -deps ./sim/guest >/dev/null
+	@bin/holdfast-sim demo
+
+##@ Build
+
+build: simulator ## build holdfast, holdfast-sim, holdfast-bench and holdfast-jepsen into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
 
 simulator:
@@ -51,14 +72,26 @@ dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ 
 console: ## rebuild httpd/console/dist after changing the web console (needs npm)
 	cd httpd/console/web && npm ci --ignore-scripts && npm run format && npm run check && npm run build
 
-# Build only the daemon, because the tools would double the build time.
-run: ## build and run a single node on 127.0.0.1:2379
-	$(BUILD) ./cmd/holdfast
-	exec bin/holdfast agent
+guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
+	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
-cluster: ## run a local three-node cluster (stop it with Ctrl-C)
-	$(BUILD) ./cmd/holdfast
-	exec .ci/cluster
+faults: ## build the daemon with disk fault injection, for holdfast-jepsen
+	$(TOOL) $(GO) build -tags faults -o bin/holdfast-faults ./cmd/holdfast
+
+# These are separate modules, to keep etcd's server out of Holdfast's go.mod.
+etcd35: ## build etcd 3.5 and etcdutl from source, for holdfast-bench and make etcdv3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcdutl35 go.etcd.io/etcd/etcdutl/v3
+
+etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench and make etcdv3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
+
+clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
+	rm -rf bin dist .cache
+
+##@ Test a change
 
 # Like TOOL, but without GOGC, so that the daemons in the gate pace the garbage collector as in production.
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
@@ -73,7 +106,7 @@ test: ## run the tests that need only Go (about 5 minutes the first time)
 check: test lint race sim ## run all checks required for a change (about 20 minutes)
 	$(MAKE) integration
 
-nightly: test lint sim ## run make check and the tests that need etcd 3.4, rclone or a second simulator build
+nightly: test lint sim ## run make check and the tests that need etcd 3.4, rclone or a second simulator build (about 30 minutes)
 	$(MAKE) race TAGS=nightly
 	$(MAKE) integration TAGS=nightly
 	.ci/reproducible
@@ -113,30 +146,26 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	    $(GO) test -tags gate -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir" || exit 1; \
 	  done
 
-# go list downloads the dependencies of the guest, which must be present before they can be patched.
-demo: simulator ## watch the simulator find, shrink and explain a real Raft bug (about 5 minutes)
-	@GOOS=wasip1 GOARCH=wasm $(GO) list -deps ./sim/guest >/dev/null
-	@bin/holdfast-sim demo
-
 sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 	bin/holdfast-sim sweep --preset quick
 
-guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
-	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
-
-bench: build ## benchmark against etcd (about 7 minutes)
-	bin/holdfast-bench run
-
 # The packages share golden files, so they run one at a time. internal/golden checks the examples of the others.
-.PHONY: golden
 golden: ## regenerate the golden files of the storage and wire formats (see CONTRIBUTING.md)
 	$(TOOL) $(GO) test -p 1 -vet=off $(sort $(dir $(shell grep -rl '"holdfast/internal/golden"' ./kernel ./node ./transport ./wal))) \
 	  ./internal/golden -run '^TestFormat' -rewrite
 
+alerts: ## check and test the Prometheus alerting rules (needs promtool)
+	promtool check rules deploy/monitoring/alerts.yaml
+	promtool test rules deploy/monitoring/alerts_test.yaml
+
+##@ Test a release
+
+packages: alerts dist ## build and check the packages, including the alerting rules (about 10 minutes)
+	.ci/package/check '$(VERSION)'
+
 # PREVIOUS is the latest release before this commit. Until there is one, it is a commit with the formats of 0.1.0.
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo c7f008a2)
 
-.PHONY: upgrade
 upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, under load (about 5 minutes)
 	rm -rf .cache/previous
 	git clone --quiet --shared --no-checkout . .cache/previous
@@ -146,56 +175,47 @@ upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, und
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
 	bin/holdfast-jepsen run --preset upgrade --previous bin/holdfast-previous $(TESTARGS)
 
-faults: ## build the daemon with disk fault injection, for holdfast-jepsen
-	$(TOOL) $(GO) build -tags faults -o bin/holdfast-faults ./cmd/holdfast
-
-alerts: ## check and test the Prometheus alerting rules (needs promtool)
-	promtool check rules deploy/monitoring/alerts.yaml
-	promtool test rules deploy/monitoring/alerts_test.yaml
-
-patroni: etcd37 ## kill and stall members while Patroni uses them (needs root; see docs/internals/testing.md)
-	$(GO) test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./jepsen/patroni $(TESTARGS)
-
-# The mounts disappear with their namespace, even if the test is killed.
-soak: etcd37 faults ## inject faults for an hour while Kubernetes and Patroni use Holdfast and etcd (needs root; see docs/internals/testing.md)
-	$(BUILD) ./cmd/holdfast
-	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -tags soak -exec 'unshare --mount' -vet=off -count=1 -timeout 0 -parallel 2 -v \
-	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
-
-# These are separate modules, to keep etcd's server out of Holdfast's go.mod.
-etcd35: ## build etcd 3.5 and etcdutl from source, for holdfast-bench and make etcdv3
-	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
-	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcdutl35 go.etcd.io/etcd/etcdutl/v3
-
-etcd37: ## build etcd 3.7, etcdctl and etcdutl from source, for holdfast-bench and make etcdv3
-	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
-	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
-	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdutl37 go.etcd.io/etcd/etcdutl/v3
+jepsen: faults ## test real processes with faults, operators' mistakes and hostile clients (needs root; about 25 minutes)
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
+	$(TESTENV) $(GO) test -tags gate -vet=off -count=1 -parallel 8 -timeout 1h ./jepsen/script -slow -bin '$(CURDIR)/bin'
+	bin/holdfast-jepsen run --time 5m --tls --auth --gossip --agents 2
+	bin/holdfast-jepsen run --time 1m --preset members
+	bin/holdfast-jepsen run --time 1m --preset stops
+	bin/holdfast-jepsen run --time 2m --preset powercut
+	bin/holdfast-jepsen hostile
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
-etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; see docs/internals/testing.md; about 40 minutes)
+etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 40 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet -tags soak ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
-release: guest faults ## run all checks required for a release (many hours)
-	$(MAKE) nightly alerts demo
-	bin/holdfast-sim mutants
-	bin/holdfast-sim sweep --preset release
-	bin/holdfast-jepsen all
-	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
-	for preset in network members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
-	$(GO) test -tags gate -count=3 -parallel 8 -timeout 1h ./jepsen/script -slow
-	$(MAKE) etcdv3
-	$(MAKE) soak
-	$(MAKE) patroni
-	$(MAKE) patroni TESTARGS='-run MemberKills -secured'
-	$(MAKE) patroni TESTARGS="-run TestMigrationKeepsPrimary"
-	$(MAKE) patroni TESTARGS="-run TestSnapshotMovesToHoldfastAndBack"
-	$(MAKE) patroni TESTARGS="-run TestRevertKeepsPrimary"
-	$(MAKE) patroni TESTARGS='-run MemberKills -secured -v3'
-	bin/holdfast-bench run --only .
-	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|^latency/|^large/'
+patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (needs root; about 20 minutes)
+	$(TESTENV) $(GO) test -tags patroni -vet=off -count=1 -timeout 1h -v ./jepsen/patroni -secured $(TESTARGS)
 
-clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
-	rm -rf bin dist .cache
+# A missed threshold does not prevent the remaining measurements.
+BENCH = bin/holdfast-bench run --slices 5 --slice 1s --rounds 5
+
+bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 25 minutes)
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
+	status=0; \
+	$(BENCH) --against bin/etcd35 --only '^load/|catch-up' || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^v3/|^latency/|failover|start|idle' || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^large/(store|old-revision|prefix-watches|deletion|values|leases)' --size 0.2 || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|backup)' || status=1; \
+	exit $$status
+
+# The mounts disappear with their namespace, even if the test is killed.
+soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore the backup (needs root; about 65 minutes)
+	$(BUILD) ./cmd/holdfast
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -tags soak -exec 'unshare --mount' -vet=off -count=1 -timeout 0 -parallel 2 -v \
+	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
+
+# Each stage is a target. .ci/require lists the tools that it needs.
+STAGES = nightly demo packages upgrade jepsen etcdv3 patroni bench soak
+
+release: ## report missing tools, and run all stages (needs root; under 4 hours)
+	@.ci/release $(STAGES)
+
+release-%: ## run one stage; like make release, save its output and result in bin/release/
+	@.ci/release $*

@@ -2,7 +2,6 @@
 //
 //	holdfast-jepsen --help         # list the experiments
 //	holdfast-jepsen run --time 2m  # run one experiment
-//	holdfast-jepsen all            # run all experiments
 //
 // Each experiment starts its own daemons in a temporary directory, which is kept only on failure.
 //

@@ -35,7 +35,6 @@ func TestUsageAndSetupErrorsSuggestFix(t *testing.T) {
 		{[]string{"run", "--preset", "soak", "--bin", daemon}, program.ExitUsage, "not supported with etcd; specify a holdfast"},
 		{[]string{"hostile", "--bin", daemon, "--only", "kindness"}, program.ExitUsage, "does not match the name of any row"},
 		{[]string{"run", "--bin", daemon, "--preset", "gentle"}, program.ExitUsage, `unknown preset "gentle"`},
-		{[]string{"all", "of"}, program.ExitUsage, `"of"`},
 	} {
 		var out, errs bytes.Buffer
 		code := run(t.Context(), append([]string{"holdfast-jepsen"}, c.args...), &out, &errs)

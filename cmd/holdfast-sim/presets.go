@@ -22,7 +22,7 @@ var presets = []preset{
 		flags: map[string]string{"seeds": "72"},
 	},
 	{
-		name:  "release",
+		name:  "long",
 		usage: "2,000 seeds with a duration of one minute, which must reach every probe",
 		flags: map[string]string{
 			"seeds": "2000", "duration": "1m", "every-probe": "true",

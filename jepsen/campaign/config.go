@@ -108,10 +108,7 @@ func Presets() map[string]Config {
 	return map[string]Config{
 		"mixed":      mixed,
 		"members":    preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
-		"network":    preset(3, 2*time.Minute, 2*time.Second, "silence", "no-connect", "mtu", "corrupt", "dns"),
 		"stops":      preset(3, 2*time.Minute, time.Second, "stop"),
-		"restore":    preset(3, 2*time.Minute, time.Second, "restore"),
-		"backups":    preset(3, 2*time.Minute, time.Second, "backup"),
 		"powercut":   powerCut,
 		"soak":       soak,
 		"production": production,
