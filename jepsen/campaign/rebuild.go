@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os"
 	"os/exec"
 	"strconv"
 
@@ -28,7 +27,8 @@ func (r *runner) checkBackup(ctx context.Context) (keys int, err error) {
 	if err := r.rebuild(ctx, before.Header.Revision, snapshot); err != nil {
 		return 0, err
 	}
-	if err := r.restoreOffline(ctx, snapshot); err != nil {
+	err = await(ctx, func(ctx context.Context) error { return r.group(r.members()).Restore(ctx, snapshot) })
+	if err != nil {
 		return 0, fmt.Errorf("restore %s: %w", snapshot, err)
 	}
 	return len(before.Kvs), each(r.members(), func(n *node) error {
@@ -59,24 +59,6 @@ func (r *runner) rebuild(ctx context.Context, revision int64, snapshot string) e
 	}
 	r.logf("rebuilt revision %d from this backup:\n%s", revision, list)
 	return nil
-}
-
-// restoreOffline stops the members, moves their data aside, and starts them from a snapshot.
-func (c *cluster) restoreOffline(ctx context.Context, snapshot string) error {
-	if err := each(c.members(), (*node).stop); err != nil {
-		return err
-	}
-	err := each(c.members(), func(n *node) error {
-		if err := os.Rename(n.DataDir, n.DataDir+".before-restore"); err != nil {
-			return err
-		}
-		return process.Command(ctx, c.cfg.Program.Path, "", "", "snapshot", "restore", snapshot,
-			"--data-dir", n.DataDir, "--name", n.Name, "--initial-cluster", c.group(c.members()).InitialCluster())
-	})
-	if err != nil {
-		return err
-	}
-	return each(c.members(), func(n *node) error { return c.start(ctx, n) })
 }
 
 // readAll returns all v3 keys.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -153,6 +154,25 @@ func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 		}
 	}
 	return nil
+}
+
+// Restore stops the members, which must run Holdfast, and moves their data aside. It then starts them as a new cluster
+// from a snapshot, and waits until all are ready.
+func (c *Cluster) Restore(ctx context.Context, snapshot string) error {
+	for _, m := range c.Members {
+		if err := errors.Join(m.Unexpected(), m.Stop()); err != nil {
+			return err
+		}
+		if err := os.Rename(m.DataDir, m.DataDir+".before-restore"); err != nil {
+			return err
+		}
+		err := Command(ctx, m.Program.Path, "", "", "snapshot", "restore", snapshot,
+			"--data-dir", m.DataDir, "--name", m.Name, "--initial-cluster", c.InitialCluster())
+		if err != nil {
+			return err
+		}
+	}
+	return c.startAll(ctx)
 }
 
 // waitPublished waits until m lists every member's client URLs. Members publish their URLs through the log after
