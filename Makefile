@@ -18,7 +18,7 @@ PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jep
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
 .PHONY: help run cluster demo build simulator guest faults etcd35 etcd37 console dist clean
-.PHONY: test check nightly lint race integration fuzz sim golden alerts packages upgrade jepsen etcdv3 patroni bench soak release
+.PHONY: test check nightly lint race integration fuzz sim golden alerts packages upgrade jepsen etcdv3 patroni bench large soak release
 
 help:
 	@echo 'Durations are for two CPU cores. docs/internals/testing.md describes the tests and the tools that they need.'
@@ -196,14 +196,18 @@ patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (need
 # A missed threshold does not prevent the remaining measurements.
 BENCH = bin/holdfast-bench run --slices 5 --slice 1s --rounds 5
 
-bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 25 minutes)
+bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 15 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	status=0; \
 	$(BENCH) --against bin/etcd35 --only '^load/|catch-up' || status=1; \
 	$(BENCH) --against bin/etcd37 --only '^v3/|^latency/|failover|start|idle' || status=1; \
-	$(BENCH) --against bin/etcd37 --only '^large/(store|old-revision|prefix-watches|deletion|values|leases)' --size 0.2 || status=1; \
-	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|backup)' || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^large/(old-revision|prefix-watches|deletion|values|leases)' --size 0.2 || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^large/backup' || status=1; \
 	exit $$status
+
+large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 20 minutes)
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
+	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|store|cluster)'
 
 # The mounts disappear with their namespace, even if the test is killed.
 soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore the backup (needs root; about 65 minutes)
@@ -212,7 +216,7 @@ soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore t
 	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
 
 # Each stage is a target. .ci/require lists the tools that it needs.
-STAGES = nightly demo packages upgrade jepsen etcdv3 patroni bench soak
+STAGES = nightly demo packages upgrade jepsen etcdv3 patroni bench large soak
 
 release: ## report missing tools, and run all stages (needs root; under 4 hours)
 	@.ci/release $(STAGES)
