@@ -9,7 +9,9 @@ TAGS     ?=
 
 # "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly",
 # and the kernel, whose longest tests do not run with the race detector.
-RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/etcdv2 ./kernel/... ./cmd/holdfast/internal/...
+RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./cmd/holdfast/internal/...
+# The kernel starts no goroutines and the workloads are not shipped, so their own tests need the race detector only nightly.
+RACE_PKGS   += $(if $(findstring nightly,$(TAGS)),./kernel/... ./jepsen ./jepsen/etcdv2)
 TAGGED_PKGS  = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^//go:build.*(gate|nightly)' . | sed 's|/[^/]*$$||'))
 SIM_PKGS     = $(filter ./kernel ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
 PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jepsen/external/%,$(TAGGED_PKGS))
