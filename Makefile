@@ -169,6 +169,7 @@ packages: alerts dist ## build and check the packages, including the alerting ru
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo c7f008a2)
 
 upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, under load (about 5 minutes)
+	@echo 'upgrading from $(PREVIOUS); this needs a clone with the full history and the tags'
 	rm -rf .cache/previous
 	git clone --quiet --shared --no-checkout . .cache/previous
 	commit=$$(git rev-parse --verify '$(PREVIOUS)^{commit}') && git -C .cache/previous checkout --quiet --detach $$commit
@@ -220,7 +221,7 @@ soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore t
 # Each stage is a target. .ci/require lists the tools that it needs.
 STAGES = nightly demo packages upgrade jepsen etcdv3 patroni bench large soak
 
-release: ## report missing tools, and run all stages (needs root; under 4 hours)
+release: ## report missing tools, and run all stages (needs root; about 4 hours)
 	@.ci/release $(STAGES)
 
 release-%: ## run one stage; like make release, save its output and result in bin/release/

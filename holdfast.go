@@ -104,14 +104,17 @@ func Start(cfg Config) (*Daemon, error) {
 	}
 }
 
+// minHeartbeatInterval is the same as for the daemon's --heartbeat-interval.
+const minHeartbeatInterval = 10 * time.Millisecond
+
 // checkTimeouts rejects timeouts with which one late heartbeat could start an election.
 func (c *Config) checkTimeouts() error {
 	defaults := node.DefaultReplicaConfig()
 	election := cmp.Or(c.ElectionTimeout, defaults.ElectionTimeout)
 	heartbeat := cmp.Or(c.HeartbeatInterval, defaults.HeartbeatInterval)
-	if heartbeat < 0 || heartbeat > election/5 {
-		return fmt.Errorf("start member: HeartbeatInterval (%v) must be positive and at most a fifth of ElectionTimeout (%v)",
-			heartbeat, election)
+	if heartbeat < minHeartbeatInterval || heartbeat > election/5 {
+		return fmt.Errorf("start member: HeartbeatInterval (%v) must be at least %v and at most a fifth of ElectionTimeout (%v)",
+			heartbeat, minHeartbeatInterval, election)
 	}
 	return nil
 }

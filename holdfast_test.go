@@ -56,7 +56,7 @@ func TestFailedStartClosesListener(t *testing.T) {
 	for message, cfg := range map[string]Config{
 		"listen for peers": {PeerAddr: "no port"},
 		"at most a fifth":  {PeerAddr: "127.0.0.1:0", ElectionTimeout: 200 * time.Millisecond},
-		"must be positive": {PeerAddr: "127.0.0.1:0", HeartbeatInterval: -1},
+		"at least 10ms":    {PeerAddr: "127.0.0.1:0", HeartbeatInterval: 100},
 		"start member":     {PeerAddr: "127.0.0.1:0", InitialCluster: map[string]string{"other": "127.0.0.1:1"}},
 	} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
