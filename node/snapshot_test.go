@@ -50,7 +50,6 @@ func TestRestoreQuotaCountsKeysButNotHistory(t *testing.T) {
 func TestFinishedRecoveryIsNotRepeatedBeforeLogIsReplayed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := clustertest.Start(t, clustertest.Config{Members: 3})
-		enableAuth(t, c)
 		n := c.Leader()
 		snapshot, err := n.Member().Snapshot(node.Embedder(), 0)
 		require.NoError(t, err)
@@ -61,6 +60,7 @@ func TestFinishedRecoveryIsNotRepeatedBeforeLogIsReplayed(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, archive.Bytes(), 0o600))
 		_, err = n.Member().V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "later"}, false /* serializable */)
 		require.NoError(t, err)
+		enableAuth(t, c) // shows that the recovery is finished, but the last entry is not applied without a leader
 		usage := n.Member().Usage()
 		n.Stop()
 		require.NoError(t, datadir.New(n.Config.DataDir).SetUnfinished(bootstrap.RecoverCluster+" "+path))
