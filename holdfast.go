@@ -46,7 +46,7 @@ type Config struct {
 	// ElectionTimeout is how long the member waits for a heartbeat before it starts an election. It grows while the disk,
 	// the CPU or the network is slow. The default is 1 s.
 	ElectionTimeout time.Duration
-	// HeartbeatInterval is the average interval between a leader's heartbeats, and must be at most a fifth of
+	// HeartbeatInterval is the average interval between a leader's heartbeats, and must be between 10 ms and a fifth of
 	// ElectionTimeout. The default is 100 ms.
 	HeartbeatInterval time.Duration
 	// Log receives the member's log. By default, it is discarded.

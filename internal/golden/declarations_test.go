@@ -26,6 +26,10 @@ var (
 	peerPackages = regexp.MustCompile(`^holdfast/(transport|node/gossip|node/internal/forward)`)
 	// formatConstants matches the names of constants that are pinned whatever their value.
 	formatConstants = regexp.MustCompile(`(Version|[fF]ormat|Magic|Prefix|Lane|Chars)$|^(status|Proto|[kK]ind)[A-Z]|^responseBit$`)
+	// limitConstants matches the sizes and limits of packages with decoders. A reader rejects data that exceeds its limits.
+	limitConstants = regexp.MustCompile(
+		`^holdfast/(transport.*|wal|internal/subtree|node/(archive|backup|gossip|keystore|replay|internal/(datadir|forward|request)))` +
+			`\.([mM]ax\w+|\w+(Bytes|Window))$`)
 	// reflectiveCodecs matches the functions whose encoding follows from the type of their last argument.
 	reflectiveCodecs = regexp.MustCompile(`json\.(Marshal|Unmarshal|\w+\)\.(En|De)code)$|binary\.(Append|Write)$|\.createJSON$`)
 	// primitives matches the building blocks of the other encodings.
@@ -84,7 +88,7 @@ func (d declarations) addPackage(p *packages.Package) {
 	for _, c := range constantsOf(p.Types) {
 		// A text without spaces is the name of a file, a label or a key. The kernel's limits decide how an entry applies.
 		isName := c.Val().Kind() == constant.String && !strings.Contains(constant.StringVal(c.Val()), " ")
-		if isName || inKernel || formatConstants.MatchString(c.Name()) {
+		if isName || inKernel || formatConstants.MatchString(c.Name()) || limitConstants.MatchString(p.PkgPath+"."+c.Name()) {
 			d.addConstant(c)
 		}
 	}

@@ -203,3 +203,20 @@ func TestTxnThatComparesTooManyKeysIsRejected(t *testing.T) {
 	_, err = s.Do(&Txn{If: slices.Repeat(exist, DefaultTxnOps)}, nil)
 	assert.Equal(t, ErrTooManyOps, err)
 }
+
+// The scan cost decides whether a logged transaction is executed, so every release must compute it in the same way.
+func TestScanCostIsStable(t *testing.T) {
+	for size := range 1000 {
+		text := strings.Repeat("x", size)
+		for _, c := range []Compare{
+			{Span: Span{Key: "a" + text, End: "b"}},
+			{Span: Span{Key: "a", End: "b" + text}},
+			{Span: Span{Key: "a", End: "b"}, Field: FieldValue, Value: text},
+		} {
+			require.Equal(t, 1+(size+2)/256, c.scanCost(), "size %d", size)
+		}
+	}
+	s := New()
+	require.NoError(t, s.Load(&KeyValue{Key: "a", Create: 1, Mod: 1, Version: 1}))
+	require.Equal(t, 1<<20+2, s.scanLimit())
+}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
+	"holdfast/transport/peer"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -174,5 +176,20 @@ func TestRepeatedTransferToUnreachableVoterDoesNotBlockWrites(t *testing.T) {
 		}
 		c.memory.HealAll()
 		time.Sleep(time.Minute) // raft's goroutines for the transfers end once the voter responds
+	})
+}
+
+// Members of other releases send the term in which they were the leader.
+func TestFollowerReleasesOnlyLeadersOfEarlierTerms(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		follower := c.live[(c.leader()+1)%3]
+		_, term := follower.Leader()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := follower.serveRelease(ctx, peer.Caller{}, term-1)
+		require.NoError(t, err)
+		_, err = follower.serveRelease(ctx, peer.Caller{}, term)
+		require.Error(t, err)
 	})
 }
