@@ -6,12 +6,13 @@ OUT      ?= bin/guest.wasm
 TESTARGS ?=
 # Additional build tags for tests, such as "gate,nightly".
 TAGS     ?=
+NIGHTLY   = $(findstring nightly,$(TAGS))
 
 # "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly",
 # and the kernel, whose longest tests do not run with the race detector.
 RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./cmd/holdfast/internal/...
 # The kernel starts no goroutines and the workloads are not shipped, so their own tests need the race detector only nightly.
-RACE_PKGS   += $(if $(findstring nightly,$(TAGS)),./kernel/... ./jepsen ./jepsen/etcdv2)
+RACE_PKGS   += $(if $(NIGHTLY),./kernel/... ./jepsen ./jepsen/etcdv2)
 TAGGED_PKGS  = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^//go:build.*(gate|nightly)' . | sed 's|/[^/]*$$||'))
 SIM_PKGS     = $(filter ./kernel ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
 PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jepsen/external/%,$(TAGGED_PKGS))
@@ -122,8 +123,12 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,nightly ./...
 	$(TOOL) $(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
 
+# These tests simulate minutes of virtual time, or repeat a procedure for every crash point. "make test" runs them, but the race
+# detector makes them six times slower, so they use it only nightly.
+LONG_TESTS = OnSlow|ForSlow|SlowerLeader|SlowFollower|Flapping|Interrupted.*Repeated
+
 race: ## test the server with the race detector
-	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(RACE_PKGS)
+	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(if $(NIGHTLY),,-skip '$(LONG_TESTS)') $(RACE_PKGS)
 
 # Real processes have real timeouts, so no compiler may compete with them. Everything is built first: "go run" caches the
 # daemons, and "go test -o" reuses the binaries of "go test -c". The console's test runs alone, because it builds the console.
@@ -138,7 +143,7 @@ integration: ## test the simulator, and then real processes (see docs/internals/
 	$(TESTENV) $(GO) test -p 3 $(PROCESS_TESTFLAGS) $(PROCESS_PKGS)
 	$(TESTENV) $(GO) -C jepsen/external test -c $(PROCESS_TESTFLAGS) ./...
 	$(TESTENV) $(GO) -C jepsen/external test -p 1 $(PROCESS_TESTFLAGS) ./...
-	$(RACE) $(PROCESS_TESTFLAGS) -parallel 4 ./cmd/holdfast
+	$(if $(NIGHTLY),$(RACE),$(TESTENV) $(GO) test) $(PROCESS_TESTFLAGS) -parallel 4 ./cmd/holdfast
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \
