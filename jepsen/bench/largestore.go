@@ -134,10 +134,7 @@ func (s *store) timeBackupAndRestore(ctx context.Context, save, restore *Row) er
 	var group errgroup.Group
 	for _, m := range s.Members {
 		m.Formation = s.FormationFlags("new")
-		group.Go(func() error {
-			return s.runTool(ctx, "etcdutl", "snapshot", "restore", file, "--data-dir", m.DataDir, "--name", m.Name,
-				"--initial-cluster", s.InitialCluster(), "--initial-advertise-peer-urls", m.PeerURL)
-		})
+		group.Go(func() error { return s.runTool(ctx, "etcdutl", s.RestoreArgs(m, file)...) })
 	}
 	if err := group.Wait(); err != nil {
 		return err

@@ -166,13 +166,20 @@ func (c *Cluster) Restore(ctx context.Context, snapshot string) error {
 		if err := os.Rename(m.DataDir, m.DataDir+".before-restore"); err != nil {
 			return err
 		}
-		err := Command(ctx, m.Program.Path, "", "", "snapshot", "restore", snapshot,
-			"--data-dir", m.DataDir, "--name", m.Name, "--initial-cluster", c.InitialCluster())
+		err := Command(ctx, m.Program.Path, "", "", c.RestoreArgs(m, snapshot)...)
 		if err != nil {
 			return err
 		}
 	}
 	return c.startAll(ctx)
+}
+
+// RestoreArgs returns the arguments with which holdfast or etcdutl creates the data directory of m from a snapshot.
+func (c *Cluster) RestoreArgs(m *Node, snapshot string) []string {
+	return []string{
+		"snapshot", "restore", snapshot, "--data-dir", m.DataDir, "--name", m.Name,
+		"--initial-cluster", c.InitialCluster(), "--initial-advertise-peer-urls", m.PeerURL,
+	}
 }
 
 // waitPublished waits until m lists every member's client URLs. Members publish their URLs through the log after
