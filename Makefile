@@ -213,7 +213,7 @@ bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (ab
 	$(BENCH) --against bin/etcd37 --only '^large/backup' || status=1; \
 	exit $$status
 
-large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 20 minutes)
+large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 30 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|store|cluster)'
 
