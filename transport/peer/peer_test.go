@@ -164,7 +164,7 @@ func TestCallUsesLink(t *testing.T) {
 		require.ErrorContains(t, err, context.DeadlineExceeded.Error(), "the server's timeout applies")
 
 		network.Cut("n1", "n2")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond) // expires long before the link counts as stalled
 		defer cancel()
 		_, err = triple.Call(ctx, client, "n1:2380", "a")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
