@@ -200,7 +200,10 @@ func (r *Request) admit(ctx *fasthttp.RequestCtx) bool {
 	bytes := RequestCopies * len(ctx.Request.Body())
 	var err error
 	if r.ticket, ok = c.tryAdmit(client, bytes); !ok {
+		// A write that only waits may be evicted. Otherwise, one client's backlog could occupy every connection.
+		writesKey := c.writesKey.Swap(false)
 		r.ticket, err = c.awaitWithTimeout(c.lifetime, client, bytes)
+		c.writesKey.Store(writesKey)
 	}
 	if err == nil && c.beginExecution() {
 		return true

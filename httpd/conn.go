@@ -47,8 +47,8 @@ type serverConn struct {
 	idleSince atomic.Uint64
 	// evicted is set before the connection is closed to admit another one. It may still have a request in its buffer.
 	evicted atomic.Bool
-	// writesKey is set if the most recent request is a key write. Such a request always completes within the request
-	// timeout.
+	// writesKey is set if the most recent request is a key write, unless it is waiting for admission. Such a request
+	// always completes within the request timeout.
 	writesKey atomic.Bool
 	// writes counts the v3 writes that are executing.
 	writes atomic.Int32

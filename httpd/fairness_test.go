@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -142,6 +143,30 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 		for _, c := range writers {
 			require.Equal(t, 201, c.readHeader("PUT").StatusCode)
 		}
+	})
+}
+
+// Writes that wait for admission keep no other client out of the port. An evicted write is not applied.
+func TestWaitingWritesAreEvicted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const limit = 3
+		f := newFixture(t, Limits{MaxConns: limit})
+		memory := f.server.admission.memory
+		writer := fair.Client{Host: "writer"}
+		require.True(t, memory.TryAcquire(writer, memory.Capacity()))
+		var writers [limit]*conn
+		for i := range writers {
+			writers[i] = dialFrom(t, f.network, writer.Host, clientAddr)
+			writers[i].send(request("PUT", fmt.Sprint("/v2/keys/k", i), "value=v"))
+			synctest.Wait()
+		}
+		require.Equal(t, 200, dialFrom(t, f.network, "other", clientAddr).watchStatus())
+
+		memory.Release(writer, memory.Capacity())
+		for _, c := range writers[:limit-1] {
+			require.Equal(t, 201, c.readHeader("PUT").StatusCode)
+		}
+		require.False(t, f.stored(fmt.Sprint("/k", limit-1)))
 	})
 }
 
