@@ -82,7 +82,7 @@ func TestDeletedNamespaceIsRestored(t *testing.T) {
 	c.deleteShop(t)
 	require.NoError(t, manager.Kill())
 	c.compact(t, c.lastRevision(t, "/registry/namespaces/shop")-1)
-	require.Contains(t, c.shell(t, "holdfast history --keys-only /registry/namespaces/shop"), "from a snapshot")
+	require.Contains(t, c.shell(t, "holdfast history --keys-only /registry/namespaces/shop"), "To restore the namespace from the backup")
 	c.restore(t, "holdfast import "+snapshot+" "+shopPatterns)
 	require.NoError(t, manager.Start())
 	c.awaitGarbageCollector(t)
