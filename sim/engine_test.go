@@ -15,6 +15,7 @@ import (
 // Reusing an engine does not affect a run, even if the previous run was stopped with live processes.
 func TestEngineReuseDoesNotAffectRun(t *testing.T) {
 	o := toyOptions(6, "good")
+	o.Runtime = nil
 	alone, err := Run(t.Context(), o)
 	require.NoError(t, err)
 

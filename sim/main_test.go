@@ -18,10 +18,11 @@ import (
 	"go.uber.org/goleak"
 )
 
-// toy is the test guest, which is built once and compiled into cacheDir.
+// toy is the test guest, which is built once and compiled into cacheDir and toyRuntime.
 var (
-	toy      []byte
-	cacheDir string
+	toy        []byte
+	cacheDir   string
+	toyRuntime *engine.Runtime
 )
 
 func TestMain(m *testing.M) {
@@ -34,6 +35,11 @@ func TestMain(m *testing.M) {
 		defer os.RemoveAll(dir)
 		cacheDir = filepath.Join(dir, "cache")
 		toy, err = build.Program(context.Background(), "./internal/toy")
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		toyRuntime, err = engine.NewRuntime(context.Background(), cacheDir, toy)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1

@@ -5,7 +5,6 @@ package sim
 import (
 	"bytes"
 	"math"
-	"slices"
 	"testing"
 
 	"holdfast/jepsen"
@@ -16,8 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// toyBefore returns the toy module with an extra empty section, so it has a different hash but the same behavior.
-func toyBefore() []byte { return append(slices.Clone(toy), 0, 3, 1, 'x', 0) }
+// toyBefore returns the toy module with a different hash but the same behavior. Only an unused message differs, so the
+// code need not be compiled again.
+func toyBefore() []byte {
+	return bytes.Replace(toy, []byte("all goroutines are asleep"), []byte("All goroutines are asleep"), 1)
+}
 
 // exitsImmediately is an empty WebAssembly module.
 var exitsImmediately = []byte("\x00asm\x01\x00\x00\x00")
@@ -27,6 +29,7 @@ var exitsImmediately = []byte("\x00asm\x01\x00\x00\x00")
 func mixedOptions(before []byte) Options {
 	o := toyOptions(6, "good")
 	o.Before = before
+	o.Runtime = nil
 	o.Decisions.Plan.Upgrades = []int64{5e9, plan.Never, 0}
 	return o
 }
@@ -35,6 +38,7 @@ func mixedOptions(before []byte) Options {
 func TestUpgradedMemberKeepsDiskAndRunReplays(t *testing.T) {
 	var timeline, log bytes.Buffer
 	o := mixedOptions(toyBefore())
+	require.NotEqual(t, engine.ModuleHash(o.Module), engine.ModuleHash(o.Before))
 	o.Timeline = &timeline
 	o.Log = &log
 	first, err := Run(t.Context(), o)

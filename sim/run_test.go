@@ -48,7 +48,7 @@ func toyOptions(seed uint64, mode string) Options {
 			For:     1e9,
 		},
 	}
-	return Options{Module: toy, CacheDir: cacheDir, memberArgs: []string{mode}, Decisions: &d}
+	return Options{Module: toy, Runtime: toyRuntime, CacheDir: cacheDir, memberArgs: []string{mode}, Decisions: &d}
 }
 
 // Each failure mode of the toy store produces the matching verdict, and a correct store passes.

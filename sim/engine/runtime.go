@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 
 	"holdfast/sim/engine/internal/wasm"
 
 	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/experimental"
 )
 
 // ErrModule is wrapped by errors about a guest module that cannot be run.
@@ -31,11 +33,12 @@ type readyModule struct {
 	memory   memoryPool
 }
 
-func (r *readyModule) ready(ctx context.Context, runtime wazero.Runtime, module []byte) (err error) {
+func (r *readyModule) ready(ctx context.Context, compiler wazero.Runtime, module []byte) (err error) {
 	r.hash = ModuleHash(module)
 	code, image := wasm.SplitImage(module)
 	r.memory.image = image
-	r.compiled, err = runtime.CompileModule(ctx, wasm.Optimize(code))
+	ctx = experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0))
+	r.compiled, err = compiler.CompileModule(ctx, wasm.Optimize(code))
 	return err
 }
 
