@@ -148,6 +148,8 @@ const (
 	ProbeSnapshotDuringBatch Probe = "snapshot due while a batch is in flight"
 	// ProbeSnapshotDuringRestore fires when a snapshot is taken while a restore has staged data.
 	ProbeSnapshotDuringRestore Probe = "snapshot in the middle of a restore"
+	// ProbeSnapshotFromMemory fires when a leader sends its applied state in place of a snapshot file.
+	ProbeSnapshotFromMemory Probe = "snapshot sent from memory"
 	// ProbeHandover fires when a leader hands over because another voter would lead better.
 	ProbeHandover Probe = "leader handed over to a better one"
 	// ProbeFeatureLevel fires when upgrading the last member raises the cluster's feature level. Probes omits it,
@@ -167,6 +169,7 @@ func Probes() []Probe {
 		ProbeUncommittedTail,
 		ProbeSnapshotDuringBatch,
 		ProbeSnapshotDuringRestore,
+		ProbeSnapshotFromMemory,
 		ProbeHandover,
 	}
 }

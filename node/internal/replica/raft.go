@@ -118,6 +118,7 @@ func (r *Replica) startRaft() error {
 	log := r.newLogStore(&started)
 	snapshots := snapshotStore{
 		SnapshotStore: r.stores.snapshots,
+		cfg:           &r.cfg,
 		stores:        r.stores,
 		offersState:   func() bool { return started.Load() == nil || r.offersState() },
 	}

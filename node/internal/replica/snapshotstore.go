@@ -22,6 +22,7 @@ const appliedSnapshotID = "applied"
 // raft compacts the log only after it has written or received a snapshot, so the files always cover the compacted entries.
 type snapshotStore struct {
 	raft.SnapshotStore
+	cfg         *Config
 	stores      *stores
 	offersState func() bool
 }
@@ -47,6 +48,7 @@ func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	if err != nil {
 		return nil, nil, err
 	}
+	s.cfg.notifyReached(ProbeSnapshotFromMemory)
 	meta.Size = snapshot.EncodedSize(func([]byte) {})
 	reader, writer := io.Pipe()
 	s.stores.stateReaders.Add(1)
