@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"holdfast/jepsen/process"
@@ -158,6 +159,12 @@ func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, 
 	if err := replacement.Start(); err != nil {
 		return err
 	}
+	// In an idle cluster, a new etcd member can fail to start after it has received a snapshot: it rejects its own first
+	// proposal with "too many requests" until it applies another entry.
+	var writer sync.WaitGroup
+	writer.Go(func() { s.target(leader).keepWriting(ctx) })
+	defer writer.Wait()
+	defer cancel()
 	return s.recordCPU(rows.cpu, 1, func() error {
 		_, err := s.waitForRevision(ctx, replacement, revision)
 		if err == nil {
@@ -165,6 +172,16 @@ func (r *runner) replaceFollower(ctx context.Context, s *store, revision int64, 
 		}
 		return err
 	})
+}
+
+// keepWriting sends about ten small writes per second until ctx is done. Their results do not matter.
+func (t Target) keepWriting(ctx context.Context) {
+	writer := t.session(0, time.Second)
+	defer writer.close()
+	for process.Sleep(ctx, 100*time.Millisecond) {
+		writer.setDeadline(time.Now().Add(time.Second))
+		_ = writer.put(readinessKey, nil)
+	}
 }
 
 // replaceMember removes a member and adds one with the given peer URL. It retries, because etcd rejects membership
