@@ -123,9 +123,10 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,nightly ./...
 	$(TOOL) $(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
 
-# These tests simulate minutes of virtual time, or repeat a procedure for every crash point. "make test" runs them, but the race
-# detector makes them six times slower, so they use it only nightly.
-LONG_TESTS = OnSlow|ForSlow|SlowerLeader|SlowFollower|Flapping|Interrupted.*Repeated
+# These tests simulate minutes of virtual time, repeat a procedure many times, or copy large amounts of data. "make test" runs them,
+# but the race detector makes them six to ten times slower, so they use it only nightly.
+LONG_TESTS  = OnSlow|ForSlow|SlowerLeader|SlowFollower|Flapping|UpdatedPeerURLsStay|LeavesSickMember|ReportsClusterHealth
+LONG_TESTS := $(LONG_TESTS)|Interrupted.*Repeated|PlanProperties|BurstsAreDelayed|OwnRequestLimits|LargeBuffersAreReleased
 
 race: ## test the server with the race detector
 	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(if $(NIGHTLY),,-skip '$(LONG_TESTS)') $(RACE_PKGS)
@@ -136,7 +137,7 @@ race: ## test the server with the race detector
 PROCESS_TESTFLAGS = -tags gate,$(TAGS) -o '$(CURDIR)/bin/tests/' -ldflags=-w -parallel 8 $(TESTFLAGS)
 
 integration: ## test the simulator, and then real processes (see docs/internals/testing.md)
-	$(TESTENV) $(GO) test -tags gate,$(TAGS) $(TESTFLAGS) $(SIM_PKGS)
+	$(TESTENV) GOGC=400 $(GO) test -tags gate,$(TAGS) $(TESTFLAGS) $(SIM_PKGS)
 	$(TOOL) $(GO) run -exec true ./cmd/holdfast
 	$(TOOL) $(GO) run -exec true -tags faults ./cmd/holdfast
 	$(TESTENV) $(GO) test -c $(PROCESS_TESTFLAGS) $(PROCESS_PKGS)

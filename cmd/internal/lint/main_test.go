@@ -1,4 +1,4 @@
-//go:build gate || lint
+//go:build nightly || lint
 
 package lint
 
