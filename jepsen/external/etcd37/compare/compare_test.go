@@ -36,11 +36,14 @@ const (
 	sequenceTimeout  = 30 * time.Second
 )
 
-func TestGRPCResponsesMatchEtcd(t *testing.T)    { runSequences(t, false) }
-func TestGatewayResponsesMatchEtcd(t *testing.T) { runSequences(t, true) }
+func TestResponsesMatchEtcd(t *testing.T) {
+	t.Setenv("GOTMPDIR", "/dev/shm") // for the data directories, so that syncs are free
+	t.Run("gRPC", func(t *testing.T) { runSequences(t, false) })
+	t.Run("gateway", func(t *testing.T) { runSequences(t, true) })
+}
 
 func runSequences(t *testing.T, useGateway bool) {
-	t.Setenv("GOTMPDIR", "/dev/shm") // for the data directories, so that syncs are free
+	t.Parallel() // each sends one request at a time, which occupies one CPU
 	first := *firstSeed
 	if first == 0 {
 		first = rand.Uint64N(1e9)
