@@ -11,7 +11,7 @@ NIGHTLY   = $(findstring nightly,$(TAGS))
 # "make race" tests the server. "make integration" tests all other packages that have tests with the tag "gate" or "nightly",
 # and the kernel, whose longest tests do not run with the race detector.
 RACE_PKGS    = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./cmd/holdfast/internal/...
-# The kernel starts no goroutines and the workloads are not shipped, so their own tests need the race detector only nightly.
+# Only one test of the kernel is concurrent, and the workloads are not shipped, so these packages need the race detector only nightly.
 RACE_PKGS   += $(if $(NIGHTLY),./kernel/... ./jepsen ./jepsen/etcdv2)
 TAGGED_PKGS  = $(sort $(shell grep -rlE --include='*_test.go' --exclude-dir='.?*' '^//go:build.*(gate|nightly)' . | sed 's|/[^/]*$$||'))
 SIM_PKGS     = $(filter ./kernel ./sim% ./cmd/holdfast-sim ./cmd/internal/lint ./docs/%,$(TAGGED_PKGS))
@@ -125,11 +125,13 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 
 # These tests simulate minutes of virtual time, repeat a procedure many times, or copy large amounts of data. "make test" runs them,
 # but the race detector makes them six to ten times slower, so they use it only nightly.
-LONG_TESTS  = OnSlow|ForSlow|SlowerLeader|SlowFollower|Flapping|UpdatedPeerURLsStay|LeavesSickMember|ReportsClusterHealth
-LONG_TESTS := $(LONG_TESTS)|Interrupted.*Repeated|PlanProperties|BurstsAreDelayed|OwnRequestLimits|LargeBuffersAreReleased
+LONG_TESTS  = RestartOnSlowDisks|SlowVotersThatItNeeds|SlowFollowerServes|GraduallySlowerLeader|FlappingFollower|UpdatedPeerURLsStay
+LONG_TESTS := $(LONG_TESTS)|LeavesSickMember|ReportsClusterHealth|InterruptedSalvageCan|InterruptedRestoreCan|PlanProperties
+LONG_TESTS := $(LONG_TESTS)|BurstsAreDelayed|OwnRequestLimits|LargeBuffersAreReleased
 
 race: ## test the server with the race detector
 	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(if $(NIGHTLY),,-skip '$(LONG_TESTS)') $(RACE_PKGS)
+	$(RACE) -tags gate $(TESTFLAGS) -run TestViewsCanBeReadDuringApply ./kernel
 
 # Real processes have real timeouts, so no compiler may compete with them. Everything is built first: "go run" caches the
 # daemons, and "go test -o" reuses the binaries of "go test -c". The console's test runs alone, because it builds the console.
