@@ -21,7 +21,7 @@ PROCESS_PKGS = $(filter-out $(RACE_PKGS:/...=%) $(SIM_PKGS) ./cmd/holdfast ./jep
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
 .PHONY: help run cluster demo build simulator guest faults etcd35 etcd37 console dist clean
-.PHONY: test check nightly lint race integration fuzz sim golden alerts packages upgrade jepsen etcdv3 patroni bench large soak release
+.PHONY: test check nightly lint race integration fuzz sim golden alerts packages upgrade jepsen hostile etcdv3 patroni bench large soak release
 
 help:
 	@echo 'Durations are for two CPU cores. docs/internals/testing.md describes the tests and the tools that they need.'
@@ -186,14 +186,17 @@ upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, und
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
 	bin/holdfast-jepsen run --preset upgrade --previous bin/holdfast-previous $(TESTARGS)
 
-jepsen: faults ## test real processes with faults, operators' mistakes and hostile clients (needs root; about 25 minutes)
+jepsen: faults ## test real processes with faults and operators' mistakes (needs root; about 15 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
 	$(TESTENV) $(GO) test -tags gate -vet=off -count=1 -parallel 8 -timeout 1h ./jepsen/script -slow -bin '$(CURDIR)/bin'
 	bin/holdfast-jepsen run --time 5m --tls --auth --gossip --agents 2
 	bin/holdfast-jepsen run --time 1m --preset members
 	bin/holdfast-jepsen run --time 1m --preset stops
 	bin/holdfast-jepsen run --time 2m --preset powercut
-	bin/holdfast-jepsen hostile
+
+hostile: ## attack a member with hostile clients (needs root; about 10 minutes)
+	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
+	bin/holdfast-jepsen hostile $(TESTARGS)
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
 etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 40 minutes)
@@ -203,6 +206,7 @@ etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and ot
 
 patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (needs root; about 20 minutes)
 	$(TESTENV) $(GO) test -tags patroni -vet=off -count=1 -timeout 1h -v ./jepsen/patroni -secured $(TESTARGS)
+	$(if $(TESTARGS),,$(MAKE) patroni TESTARGS='-run MemberKills -v3')
 
 # A missed threshold does not prevent the remaining measurements.
 BENCH = bin/holdfast-bench run --slices 5 --slice 1s --rounds 5
@@ -227,7 +231,7 @@ soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore t
 	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
 
 # Each stage is a target. .ci/require lists the tools that it needs.
-STAGES = nightly demo packages upgrade jepsen etcdv3 patroni bench large soak
+STAGES = nightly demo packages upgrade jepsen hostile etcdv3 patroni bench large soak
 
 release: ## report missing tools, and run all stages (needs root; about 4 hours)
 	@.ci/release $(STAGES)
