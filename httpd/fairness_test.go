@@ -146,7 +146,7 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 	})
 }
 
-// Writes that wait for admission keep no other client out of the port. An evicted write is not applied.
+// Writes that wait for admission do not prevent other clients from connecting. An evicted write is not applied.
 func TestWaitingWritesAreEvicted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const limit = 3

@@ -60,7 +60,8 @@ func TestFinishedRecoveryIsNotRepeatedBeforeLogIsReplayed(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, archive.Bytes(), 0o600))
 		_, err = n.Member().V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "later"}, false /* serializable */)
 		require.NoError(t, err)
-		enableAuth(t, c) // shows that the recovery is finished, but the last entry is not applied without a leader
+		// This entry marks the recovery as finished. After the restart, it is not applied until there is a leader.
+		enableAuth(t, c)
 		usage := n.Member().Usage()
 		n.Stop()
 		require.NoError(t, datadir.New(n.Config.DataDir).SetUnfinished(bootstrap.RecoverCluster+" "+path))
