@@ -127,7 +127,7 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 # but the race detector makes them six to ten times slower, so they use it only nightly.
 LONG_TESTS  = RestartOnSlowDisks|SlowVotersThatItNeeds|SlowFollowerServes|GraduallySlowerLeader|FlappingFollower|UpdatedPeerURLsStay
 LONG_TESTS := $(LONG_TESTS)|LeavesSickMember|ReportsClusterHealth|InterruptedSalvageCan|InterruptedRestoreCan|PlanProperties
-LONG_TESTS := $(LONG_TESTS)|BurstsAreDelayed|OwnRequestLimits|LargeBuffersAreReleased
+LONG_TESTS := $(LONG_TESTS)|OnSlowMachines|BurstsAreDelayed|OwnRequestLimits|LargeBuffersAreReleased
 
 race: ## test the server with the race detector
 	$(RACE) -tags gate,$(TAGS) $(TESTFLAGS) $(if $(NIGHTLY),,-skip '$(LONG_TESTS)') $(RACE_PKGS)
