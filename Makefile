@@ -199,12 +199,12 @@ hostile: ## attack a member with hostile clients (needs root; about 10 minutes)
 	bin/holdfast-jepsen hostile $(TESTARGS)
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
-etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 40 minutes)
+etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 45 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet -tags soak ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
-patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (needs root; about 20 minutes)
+patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (needs root; about 25 minutes)
 	$(TESTENV) $(GO) test -tags patroni -vet=off -count=1 -timeout 1h -v ./jepsen/patroni -secured $(TESTARGS)
 	$(if $(TESTARGS),,$(MAKE) patroni TESTARGS='-run MemberKills -v3')
 
@@ -220,7 +220,7 @@ bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (ab
 	$(BENCH) --against bin/etcd37 --only '^large/backup' || status=1; \
 	exit $$status
 
-large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 30 minutes)
+large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 35 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|store|cluster)'
 
