@@ -211,7 +211,7 @@ patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (need
 # A missed threshold does not prevent the remaining measurements.
 BENCH = bin/holdfast-bench run --slices 5 --slice 1s --rounds 5
 
-bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 15 minutes)
+bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 20 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	status=0; \
 	$(BENCH) --against bin/etcd35 --only '^load/|catch-up' || status=1; \
