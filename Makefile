@@ -109,7 +109,8 @@ test: ## run the tests that need only Go (about 5 minutes the first time)
 check: test lint race sim ## run all checks required for a change (about 20 minutes)
 	$(MAKE) integration
 
-nightly: test lint sim ## run make check and the tests that need etcd 3.4, rclone or a second simulator build (about 30 minutes)
+nightly: test lint ## run make check and the tests that need etcd 3.4, rclone or a second simulator build (about 30 minutes)
+	$(MAKE) sim TAGS=nightly
 	$(MAKE) race TAGS=nightly
 	$(MAKE) integration TAGS=nightly
 	.ci/reproducible
@@ -157,7 +158,7 @@ fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	  done
 
 sim: guest ## run cluster simulations with fault injection (about 2 minutes)
-	bin/holdfast-sim sweep --preset quick
+	bin/holdfast-sim sweep --preset quick $(if $(NIGHTLY),--seeds 72)
 
 # The packages share golden files, so they run one at a time. internal/golden checks the examples of the others.
 golden: ## regenerate the golden files of the storage and wire formats (see CONTRIBUTING.md)

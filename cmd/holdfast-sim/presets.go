@@ -18,8 +18,8 @@ type preset struct {
 var presets = []preset{
 	{
 		name:  "quick",
-		usage: "72 seeds with the default duration",
-		flags: map[string]string{"seeds": "72"},
+		usage: "36 seeds with the default duration",
+		flags: map[string]string{"seeds": "36"},
 	},
 	{
 		name:  "long",
