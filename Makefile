@@ -109,19 +109,23 @@ test: ## run the tests that need only Go (about 5 minutes the first time)
 check: test lint race sim ## run all checks required for a change (about 20 minutes)
 	$(MAKE) integration
 
-nightly: test lint ## run make check and the tests that need etcd 3.4, rclone or a second simulator build (about 30 minutes)
-	$(MAKE) sim TAGS=nightly
-	$(MAKE) race TAGS=nightly
-	$(MAKE) integration TAGS=nightly
+nightly: test ## run make check and the tests that need etcd 3.4, rclone or a second simulator build (about 30 minutes)
+	$(MAKE) lint sim race integration TAGS=nightly
 	.ci/reproducible
+
+# Two kinds of test code are linted only nightly, because they are small but need much compilation: the two files with
+# the tag "faults", which changes wal and all that imports it, and the module jepsen/external.
+LINT_TAGS = gate,nightly,lint,patroni,$(if $(NIGHTLY),faults)
 
 lint: ## run gofmt, vet, staticcheck and the repository rules
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
-	$(TOOL) $(GO) vet -tags gate,nightly,lint,faults,patroni ./...
-	$(TOOL) $(GOTOOL) staticcheck -tags gate,nightly,lint,faults,patroni ./...
+	$(TOOL) $(GO) vet -tags $(LINT_TAGS) ./...
+	$(TOOL) $(GOTOOL) staticcheck -tags $(LINT_TAGS) ./...
+ifneq ($(NIGHTLY),)
 	$(TOOL) $(GO) -C jepsen/external vet -tags gate,nightly ./...
 	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,nightly ./...
+endif
 	$(TOOL) $(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
 
 # These tests simulate minutes of virtual time, repeat a procedure many times, or copy large amounts of data. "make test" runs them,
