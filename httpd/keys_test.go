@@ -176,6 +176,7 @@ func TestMembersAPIValidatesRequests(t *testing.T) {
 			want                 string
 		}{
 			{method: "POST", target: "/v2/members", body: `{`, status: 400, want: "unexpected end of JSON input"},
+			{method: "POST", target: "/v2/members", body: `{"peerURLs":[1]}`, status: 400, want: "field peerURLs has the wrong type (number)"},
 			{method: "POST", target: "/v2/members", body: `{}`, status: 400, want: "no valid URLs given"},
 			{
 				method: "POST",

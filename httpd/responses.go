@@ -2,7 +2,6 @@ package httpd
 
 import (
 	"cmp"
-	"encoding/json"
 	"io"
 	"net"
 	"slices"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+
+	"holdfast/internal/stablejson"
 )
 
 // Content types of responses.
@@ -75,7 +76,7 @@ func SendText(ctx *fasthttp.RequestCtx, status int, text string) {
 
 // SendJSON responds with a JSON value and a newline.
 func SendJSON(ctx *fasthttp.RequestCtx, status int, v any) {
-	body, err := json.Marshal(v)
+	body, err := stablejson.Marshal(v)
 	if err != nil {
 		SendText(ctx, fasthttp.StatusInternalServerError, err.Error())
 		return

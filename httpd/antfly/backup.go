@@ -1,16 +1,15 @@
 package antfly
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/internal/stablejson"
 	"holdfast/node/backup"
 )
 
@@ -83,16 +82,9 @@ func cancelRestore(c call) {
 // decodeOrReject parses a JSON request body into v. If the body is invalid, it responds with status 400 and returns
 // false.
 func decodeOrReject(ctx *fasthttp.RequestCtx, v any) bool {
-	err := json.Unmarshal(ctx.PostBody(), v)
-	var typeErr *json.UnmarshalTypeError
-	switch {
-	case !utf8.Valid(ctx.PostBody()): // the decoder would silently replace invalid bytes in names
+	err := stablejson.Unmarshal(ctx.PostBody(), v)
+	if !utf8.Valid(ctx.PostBody()) { // the decoder would silently replace invalid bytes in names
 		err = errors.New("not valid UTF-8")
-	case errors.As(err, &typeErr) && typeErr.Field == "":
-		err = fmt.Errorf("unexpected JSON %s", typeErr.Value)
-	case errors.As(err, &typeErr):
-		field := typeErr.Field[strings.LastIndexByte(typeErr.Field, '.')+1:] // without enclosing fields
-		err = fmt.Errorf("field %s has the wrong type (%s)", field, typeErr.Value)
 	}
 	if err != nil {
 		sendError(ctx, fasthttp.StatusBadRequest,

@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"holdfast/httpd"
+	"holdfast/internal/stablejson"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -162,10 +164,11 @@ func sendIfError(ctx *fasthttp.RequestCtx, err error) {
 
 // sendJSON responds with JSON, which is indented if the request has the pretty parameter.
 func sendJSON(ctx *fasthttp.RequestCtx, v any) {
-	body, err := json.Marshal(v)
+	body, err := stablejson.Marshal(v)
 	if ctx.QueryArgs().Has("pretty") && err == nil {
-		body, err = json.MarshalIndent(v, "", "    ")
-		body = append(body, '\n')
+		var indented bytes.Buffer
+		err = json.Indent(&indented, body, "", "    ")
+		body = append(indented.Bytes(), '\n')
 	}
 	if err != nil {
 		sendError(ctx, fasthttp.StatusInternalServerError, err.Error())

@@ -2,7 +2,6 @@ package etcdv2
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/node"
 )
@@ -214,7 +214,7 @@ func readMemberRequest(ctx *fasthttp.RequestCtx) (request memberRequest, ok bool
 		sendMessage(ctx, fasthttp.StatusUnsupportedMediaType, "Bad Content-Type "+media+", accept application/json")
 		return request, false
 	}
-	err := json.Unmarshal(ctx.Request.Body(), &request)
+	err := stablejson.Unmarshal(ctx.Request.Body(), &request)
 	if err == nil {
 		request.PeerURLs, err = node.CheckPeerURLs(request.PeerURLs)
 	}

@@ -1,7 +1,6 @@
 package etcdv2
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/internal/stablejson"
 	"holdfast/node"
 	"holdfast/transport/raftrpc"
 )
@@ -25,7 +25,7 @@ func serveStats(collect func(*node.Member) (stats any, ok bool)) httpd.Handler {
 			sendMessage(ctx, fasthttp.StatusForbidden, "not current leader")
 			return
 		}
-		body, err := json.Marshal(stats)
+		body, err := stablejson.Marshal(stats)
 		if err != nil {
 			sendMessage(ctx, fasthttp.StatusInternalServerError, err.Error())
 			return

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"iter"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"sync"
 
 	"holdfast/httpd"
+	"holdfast/internal/stablejson"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
@@ -200,6 +202,9 @@ func (j *jsonCall) RecvMsg(v any) error {
 	if err == io.EOF { // never wrapped
 		return err
 	}
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok { // its text depends on the Go release
+		return status.Error(codes.InvalidArgument, stablejson.ErrSyntax.Error())
+	}
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
 	}
@@ -245,7 +250,7 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 	if j.err == nil || !j.method.shape.streamsResponses() {
 		return j.err
 	}
-	body, _ := json.Marshal(errorBody(j.err, j.method.shape)) // never fails
+	body, _ := stablejson.Marshal(errorBody(j.err, j.method.shape)) // never fails
 	_, err := to.Write(append(body, '\n'))
 	return err
 }

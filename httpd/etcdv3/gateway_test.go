@@ -127,6 +127,8 @@ func TestGatewayTranslatesJSONCalls(t *testing.T) {
 			failure(400, 3, "etcdserver: too many operations in txn request"),
 			"/lease/keepalive", `{"ID"`,
 			`400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,
+			"/lease/keepalive", `{"ID": 1.x}`,
+			`400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON syntax"}}`,
 			"/kv/none", `{}`, failure(404, 5, "Not Found"),
 			"/maintenance/downgrade", `{}`, `501 {"code":12,...`,
 		)

@@ -138,7 +138,7 @@ func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) err
 		if _, err := io.ReadFull(w.in, text); err != nil {
 			return err
 		}
-		quoted, _ := json.Marshal(string(text)) // never fails
+		quoted, _ := json.Marshal(validUTF8(string(text))) // never fails
 		w.out = append(w.out, quoted...)
 	case protoreflect.Int64Kind:
 		w.out = append(w.out, '"')

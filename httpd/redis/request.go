@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/stablejson"
 	"holdfast/node/bootstrap"
 )
 
@@ -37,8 +38,8 @@ var unsupported = []string{"user_defined_modules", "witness_disk"}
 // parseRequest parses the body of an action and runs the checks that need no other state.
 func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
 	request := &bootstrap.Request{}
-	if err := json.Unmarshal(body, request); err != nil {
-		var typeErr *json.UnmarshalTypeError
+	if err := stablejson.Unmarshal(body, request); err != nil {
+		var typeErr *stablejson.TypeError
 		if errors.As(err, &typeErr) && typeErr.Field != "" {
 			return nil, nil, bootstrap.FieldProblem(typeErr.Field,
 				"unexpected JSON %s; see docs/reference/redis-enterprise.md for the request format", typeErr.Value)

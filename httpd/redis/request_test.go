@@ -66,6 +66,7 @@ func TestInvalidBootstrapRequestsAreRejected(t *testing.T) {
 		{bootstrap.CreateCluster, ``, ""},
 		{bootstrap.CreateCluster, `{"cluster": {"name": 1}}`, "cluster.name"},
 		{bootstrap.CreateCluster, `{"cluster": {"nodes": [1]}}`, "cluster.nodes"},
+		{bootstrap.CreateCluster, `{"node": {"identity": {"external_addr": 1}}}`, "node.identity.external_addr"},
 		{bootstrap.CreateCluster, `{"node": {"identity": {"uid": "x"}}}`, "node.identity.uid"},
 		{bootstrap.CreateCluster, `{"node": {"identity": {"uid": -1}}}`, "node.identity.uid"},
 		{bootstrap.CreateCluster, `{"action": "join_cluster"}`, "action"},

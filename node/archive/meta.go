@@ -1,12 +1,12 @@
 package archive
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 )
@@ -72,7 +72,7 @@ func (m *Meta) id() string {
 
 // decodeMeta decodes and checks meta.json. The fields of the result are safe to print.
 func decodeMeta(b []byte) (m Meta, err error) {
-	if err := json.Unmarshal(b, &m); err != nil {
+	if err := stablejson.Unmarshal(b, &m); err != nil {
 		return Meta{}, fmt.Errorf("%s: %w: %w", metaFile, ErrDamaged, err)
 	}
 	if m.Version > version {

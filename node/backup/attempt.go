@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"holdfast/internal/stablejson"
 )
 
 // maxAttempts is the number of interrupted attempts after which a backup ID is rejected at a location.
@@ -128,7 +130,7 @@ func writerOf(ctx context.Context, storage Storage, name string) (string, error)
 			return "", err
 		}
 		var metadata TableMetadata
-		if err := json.Unmarshal(content, &metadata); err != nil {
+		if err := stablejson.Unmarshal(content, &metadata); err != nil {
 			return "", fmt.Errorf("%w: %w", errDamaged, err)
 		}
 		return metadata.Writer, nil

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
@@ -160,7 +161,7 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	if err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(content, &m); err != nil {
+	if err := stablejson.Unmarshal(content, &m); err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if m != nil && m.Format > version {

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
@@ -222,7 +223,7 @@ func (r *shardReader) readHeader() (header shardHeader, err error) {
 	if err != nil {
 		return header, err
 	}
-	if err := json.Unmarshal(content, &header); err != nil {
+	if err := stablejson.Unmarshal(content, &header); err != nil {
 		return header, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	return header, nil

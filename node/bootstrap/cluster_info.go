@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
@@ -154,7 +155,7 @@ func (b *Bootstrap) query(
 		return nil, 0, err
 	}
 	info = new(clusterInfo)
-	if err := json.Unmarshal(description, info); err != nil {
+	if err := stablejson.Unmarshal(description, info); err != nil {
 		return nil, 0, fmt.Errorf("unrecognized response: %w", err)
 	}
 	// The member read its clock between sent and responded, so return the smallest offset consistent with that

@@ -44,8 +44,8 @@ func readLicense(text string, key ed25519.PublicKey) (terms license, err error) 
 			"the signature does not match --license-public-key; request a new license")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
-	if err := decoder.Decode(&terms); err != nil {
-		return terms, licenseProblem(badSignature, "invalid license format: %v; request a new license", err)
+	if decoder.Decode(&terms) != nil { // the error's text depends on the Go release
+		return terms, licenseProblem(badSignature, "invalid license format; request a new license")
 	}
 	return terms, nil
 }
