@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
@@ -19,27 +20,24 @@ import (
 )
 
 // oldJSON returns s as encoding/json of Go 1.19 writes it, with which etcd 3.4.23 is built. Later
-// versions have short forms for two control characters.
+// versions have short forms for two control characters, and Go 1.27 does not escape the replacement of an invalid byte.
 func oldJSON(t *testing.T, s string) string {
-	b, err := json.Marshal(s)
-	require.NoError(t, err)
 	var old strings.Builder
-	for i := 0; i < len(b); i++ {
+	for i, r := range s {
 		switch {
-		case b[i] == '\\' && b[i+1] == 'b':
+		case r == '\b':
 			old.WriteString(`\u0008`)
-			i++
-		case b[i] == '\\' && b[i+1] == 'f':
+		case r == '\f':
 			old.WriteString(`\u000c`)
-			i++
-		case b[i] == '\\':
-			old.Write(b[i : i+2])
-			i++
+		case r == '\uFFFD' && !strings.HasPrefix(s[i:], "\uFFFD"):
+			old.WriteString(`\ufffd`)
 		default:
-			old.WriteByte(b[i])
+			quoted, err := json.Marshal(string(r))
+			require.NoError(t, err)
+			old.Write(quoted[1 : len(quoted)-1])
 		}
 	}
-	return old.String()
+	return `"` + old.String() + `"`
 }
 
 func TestAppendStringMatchesEncodingJSON(t *testing.T) {
@@ -144,7 +142,7 @@ func TestDirectoryListingJSON(t *testing.T) {
 				if recursive {
 					depth = 1000
 				}
-				want, err := json.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
+				want, err := stablejson.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
 				require.NoError(t, err)
 				w := lister{view: view.View, recursive: recursive}
 				w.list(node, maxBuffered)
