@@ -31,6 +31,22 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run nightly
 
+  # The other jobs use the Go release in go.mod, but a new contributor installs the newest.
+  newest-go:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          check-latest: true
+      - run: make test
+        env:
+          GOTOOLCHAIN: auto # the simulator pins its Go release
+
   sweep:
     runs-on: ubuntu-latest
     timeout-minutes: 330
