@@ -251,3 +251,12 @@ func createLog(t *testing.T, dir string) {
 	require.NoError(t, os.MkdirAll(dir, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "header"), nil, 0o600))
 }
+
+// A caller that repeats an interrupted restore takes ErrHasData as proof that the first attempt has succeeded.
+func TestUnreadableMemberIsNotReportedAsData(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(MemberPath(dir), MemberPath(dir)))
+	err := New(dir).CheckUnused()
+	require.Error(t, err)
+	require.NotErrorIs(t, err, ErrHasData)
+}

@@ -20,9 +20,13 @@ func HasEtcdData(dir string) bool {
 	return false
 }
 
-// CheckUnused returns an error that wraps ErrHasData if member/ is not empty.
+// CheckUnused returns an error that wraps ErrHasData if member/ is not empty, and another error if it is unreadable.
 func (d *Dir) CheckUnused() error {
-	if isEmpty(RaftPath(d.path)) {
+	entries, err := os.ReadDir(RaftPath(d.path))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("data directory: %w; nothing was changed; check that the directory is readable", err)
+	}
+	if len(entries) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%s: %w; nothing was changed; move %s elsewhere, or specify a new directory with --data-dir",
