@@ -229,7 +229,7 @@ type Request struct {
 	reserved int // the request's share of MaxBufferedBytes
 }
 
-// Go runs f on a new goroutine, which [Manager.Close] waits for. Only the handler itself may call it.
+// Go runs f on a new goroutine, which [Manager.Close] waits for. Only the handler, or such a goroutine, may call it.
 func (r *Request) Go(f func()) { r.Link.m.wg.Go(f) }
 
 // Respond sends a response, and does not retain the payload. It sends nothing if the peer used [Link.Notify].

@@ -19,6 +19,8 @@
 //   - Entries are pipelined, and raft receives each response together with the entries that it refers to (pipeline).
 //   - The log store may return before it has synced. A follower sends a success only after its own entries are durable
 //     (awaitSynced), and the leader's raft receives that success only after the leader's are too (pipeline.exchange).
+//   - A leader sends at most one window of entries beyond those that a follower has synced (pipeline.fill). The follower
+//     drops the requests of an abandoned window (inboundAppends), so a hung disk does not make its memory grow.
 //   - All inbound data is size-limited, validated and copied before it reaches raft. No input
 //     can make raft or this package panic.
 //

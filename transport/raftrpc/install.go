@@ -199,7 +199,7 @@ func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, ti
 	if !ok {
 		return nil, fmt.Errorf("unexpected response type %T from raft", resp)
 	}
-	if err := it.t.awaitSynced(req.LastLogIndex); err != nil {
+	if err := it.t.awaitSynced(req.LastLogIndex, nil); err != nil {
 		return nil, err
 	}
 	return &raft.InstallSnapshotResponse{RPCHeader: r.RPCHeader, Term: r.Term, Success: r.Success}, nil

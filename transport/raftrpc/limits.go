@@ -21,8 +21,9 @@ const (
 	// windowBytes is the total size of the requests in flight to one follower at which no more are sent. It fills a
 	// network of 1 Gbit/s with round trips of 60 ms.
 	windowBytes = 8 << 20
-	// windowRequests limits their number. It leaves half of the follower's maxInboundRequests for other requests.
-	windowRequests = maxInboundRequests / 2
+	// windowRequests limits their number. The window also bounds the entries that a follower has not synced, so it must
+	// outlast a slow sync even if each entry is sent by itself.
+	windowRequests = 16 << 10
 	// maxEntries is the maximum number of entries in one request. It matches raft's limit for MaxAppendEntries.
 	maxEntries = 1024
 	// maxNameBytes is the maximum length of a server ID or address.
@@ -39,7 +40,11 @@ const (
 	// maxPooledBufferBytes is the largest outbound buffer that is kept for reuse.
 	maxPooledBufferBytes = 1 << 20
 
-	// maxInboundRequests is the maximum number of requests that wait for raft or for a sync.
+	// maxInboundEntries is the maximum number of entries in the ClassAppend requests that wait for raft or for a sync. It
+	// allows for a window and its replacement. A request counts as at least minRequestEntries, which use about as much memory.
+	maxInboundEntries = 512 << 10
+	minRequestEntries = 16
+	// maxInboundRequests is the maximum number of other requests that wait for raft or for a sync.
 	maxInboundRequests = 256
 	// maxTrackedPeers is the maximum number of peers for which statistics are tracked.
 	maxTrackedPeers = 256

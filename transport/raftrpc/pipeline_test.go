@@ -197,6 +197,25 @@ func TestWindowIsBounded(t *testing.T) {
 	}
 }
 
+// The leader resends its window after each timeout.
+func TestAbandonedWindowsDoNotAccumulateBehindHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const resends = 5
+		p := newLoggedPair(t)
+		p.followerDisk.Store(int64(2 * resends * DefaultAppendTimeout))
+		p.propose(3, "a")
+		for range resends {
+			require.Zero(t, p.replicateAfter(1))
+			require.Len(t, p.requests(), 2)
+			require.EqualValues(t, 2*minRequestEntries, p.called.appends.entries.Load())
+		}
+		p.followerDisk.Store(0)
+		require.NoError(t, p.follower.WaitSynced(4))
+		require.EqualValues(t, 2, p.replicateAfter(1))
+		require.EqualValues(t, 4, p.replicateAfter(2))
+	})
+}
+
 func TestRequestToLaggingFollowerCarriesManyEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newLoggedPair(t)

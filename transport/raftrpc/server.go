@@ -2,7 +2,9 @@ package raftrpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/invariant"
@@ -11,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// receive decodes a request, and handles it on a new goroutine.
+// receive decodes a request, and handles it on another goroutine.
 func (t *Transport) receive(req *link.Request) {
 	rpc, err := decodeRequest(req.Kind, req.Payload)
 	if err != nil {
@@ -20,61 +22,107 @@ func (t *Transport) receive(req *link.Request) {
 		return
 	}
 	t.counters.received(rpc.class, link.HeaderBytes+len(req.Payload))
-	if t.inbound.Add(1) > maxInboundRequests {
-		t.inbound.Add(-1)
+
+	release, ok := t.reserve(rpc)
+	if !ok {
 		req.Fail(ErrBusy)
 		return
 	}
-
-	if install, ok := rpc.command.(*raft.InstallSnapshotRequest); ok {
-		rpc.body = t.openBody(req.Link, rpc.transfer, install.Size) // before the first chunk is received
-	}
-	handle := t.handle
-	if rpc.class == ClassAppend {
-		handle = t.nextAppendHandler()
-	}
-	req.Go(func() {
-		defer t.inbound.Add(-1)
-		if rpc.body != nil {
-			defer rpc.body.close()
-		}
-		resp, err := handle(req.Link, rpc)
+	finish := func(resp any, err error) {
 		if err == nil {
 			invariant.Check(func() error { return t.verifyResponse(rpc.command, resp) })
 		}
 		respond(req, resp, err)
+		release()
+	}
+
+	if rpc.class == ClassAppend {
+		t.appends.unhandled.add(req.Go, func() { t.handleAppend(req, rpc, finish) })
+		return
+	}
+	if install, ok := rpc.command.(*raft.InstallSnapshotRequest); ok {
+		rpc.body = t.openBody(req.Link, rpc.transfer, install.Size) // before the first chunk is received
+	}
+	req.Go(func() {
+		if rpc.body != nil {
+			defer rpc.body.close()
+		}
+		finish(t.handle(req.Link, rpc))
 	})
 }
 
-// nextAppendHandler returns the handler for a ClassAppend request that has just arrived. It passes the request to raft
-// after the previous one, because raft would reject a pipelined request that overtakes another. It then withholds a success
-// until the entries are durable. raft handles further requests meanwhile, and their entries share the next sync.
-func (t *Transport) nextAppendHandler() func(*link.Link, inboundRequest) (any, error) {
-	handled := make(chan struct{})
-	previous := t.lastAppend.Swap(&handled)
-	return func(from *link.Link, rpc inboundRequest) (any, error) {
-		if previous != nil {
-			<-*previous // the request's own timeout starts afterward
-		}
-		resp, err := t.handle(from, rpc)
-		close(handled)
-		if r, ok := resp.(*raft.AppendEntriesResponse); ok && r.Success && err == nil {
-			// The success also covers entries from earlier requests, or from this server's own term as the leader.
-			err = t.awaitSynced(matchIndex(rpc.command.(*raft.AppendEntriesRequest)))
-		}
-		return resp, err
+// reserve counts a request against the limit for its class until release is called. It returns false if the request would
+// exceed that limit.
+func (t *Transport) reserve(rpc inboundRequest) (release func(), ok bool) {
+	used := &t.inbound
+	var size, limit int32 = 1, maxInboundRequests
+	if rpc.class == ClassAppend {
+		used = &t.appends.entries
+		size = int32(max(len(rpc.command.(*raft.AppendEntriesRequest).Entries), minRequestEntries))
+		limit = maxInboundEntries
 	}
+	if used.Add(size) > limit {
+		used.Add(-size)
+		return nil, false
+	}
+	return func() { used.Add(-size) }, true
 }
 
-// awaitSynced waits until the entries up to index are durable.
-func (t *Transport) awaitSynced(index uint64) error {
+// inboundAppends holds the ClassAppend requests that have no response yet. Thousands of them accumulate during a slow sync,
+// so they wait in queues instead of on their own goroutines.
+type inboundAppends struct {
+	entries atomic.Int32 // see maxInboundEntries
+	// unhandled passes the requests to raft in order, because raft would reject one that overtakes another. unsynced
+	// withholds each success until the entries are durable.
+	unhandled, unsynced taskQueue
+
+	// Only the tasks of unhandled use these fields.
+	lastMatch uint64        // the matchIndex of the last request that raft has accepted
+	resent    chan struct{} // closed when the leader has abandoned the requests in unsynced
+}
+
+// handleAppend passes a ClassAppend request to raft, and arranges for finish to be called with the outcome. It does not wait
+// for the sync, so raft handles further requests meanwhile, and their entries share the next sync.
+func (t *Transport) handleAppend(req *link.Request, rpc inboundRequest, finish func(resp any, err error)) {
+	match := matchIndex(rpc.command.(*raft.AppendEntriesRequest)) // before skipSnapshotted changes the request
+	resp, err := t.handle(req.Link, rpc)
+	if r, ok := resp.(*raft.AppendEntriesResponse); !ok || !r.Success || err != nil {
+		finish(resp, err)
+		return
+	}
+
+	// The success also covers entries from earlier requests, or from this server's own term as the leader.
+	resent := t.appends.noteAccepted(match)
+	t.appends.unsynced.add(req.Go, func() { finish(resp, t.awaitSynced(match, resent)) })
+}
+
+// noteAccepted records that raft has accepted a request with the given matchIndex. It returns a channel that is closed once
+// the leader no longer waits for the response.
+//
+// Each request in a window ends after the previous one, so a request that does not shows that the leader has started over.
+// It does so after every timeout, and the abandoned windows would otherwise pile up behind a hung disk.
+func (a *inboundAppends) noteAccepted(match uint64) <-chan struct{} {
+	if match <= a.lastMatch {
+		close(a.resent)
+		a.resent = make(chan struct{})
+	}
+	a.lastMatch = match
+	return a.resent
+}
+
+// awaitSynced waits until the entries up to index are durable. It fails if resent, which may be nil, is closed first.
+func (t *Transport) awaitSynced(index uint64, resent <-chan struct{}) error {
 	select {
 	case <-t.cfg.Log.Synced(index):
 		return nil
+	case <-resent:
+		return errResent
 	case <-t.ctx.Done():
 		return ErrClosed
 	}
 }
+
+var errResent = errors.New("a later request has replaced this one before its entries were synced")
 
 // verifyResponse checks that a response acknowledges only durable entries.
 func (t *Transport) verifyResponse(command, resp any) error {

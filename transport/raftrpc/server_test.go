@@ -75,6 +75,28 @@ func TestInboundRequestsAreBounded(t *testing.T) {
 	})
 }
 
+func TestInboundEntriesAreBounded(t *testing.T) {
+	for _, count := range []int{1, maxEntries} {
+		synctest.Test(t, func(t *testing.T) {
+			free := make(chan struct{})
+			p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+				<-free
+				return agree(rpc)
+			})
+			request := appendAppendRequest(nil, senderTimeout, entries(1, 0, make([]string, count)...))
+			for range maxInboundEntries / max(count, minRequestEntries) {
+				p.link().Notify(link.KindAppend, request)
+			}
+			_, err := p.link().Call(t.Context(), link.KindAppend, request)
+			require.ErrorContains(t, err, ErrBusy.Error())
+			require.Zero(t, p.called.inbound.Load(), "heartbeats and votes have their own limit")
+			close(free)
+			synctest.Wait()
+			require.Zero(t, p.called.appends.entries.Load())
+		})
+	}
+}
+
 // raft keeps the entries that it gets, so later frames must not change them.
 func TestReceivedEntriesAreNotOverwritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -126,6 +148,7 @@ func FuzzServe(f *testing.F) {
 			p.link().Notify(link.KindChunk, chunk)
 			time.Sleep(2 * DefaultInstallProgressTimeout)
 			require.Zero(t, p.called.inbound.Load())
+			require.Zero(t, p.called.appends.entries.Load())
 			require.Empty(t, p.called.bodies.readers)
 		})
 	})

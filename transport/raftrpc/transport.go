@@ -29,10 +29,10 @@ type Transport struct {
 
 	counters   counters
 	peerStats  peerTable
-	inbound    atomic.Int32                  // number of requests that wait for raft or for a sync
-	lastAppend atomic.Pointer[chan struct{}] // closed when raft has handled the last inbound ClassAppend request
-	installing atomic.Int32                  // number of snapshots being installed
-	lastLeader atomic.Pointer[raft.Server]   // see LastLeader
+	appends    inboundAppends
+	inbound    atomic.Int32                // number of other requests that wait for raft or for a sync
+	installing atomic.Int32                // number of snapshots being installed
+	lastLeader atomic.Pointer[raft.Server] // see LastLeader
 
 	lastTransfer atomic.Uint64 // number of the last snapshot that was sent
 	bodies       bodyTable
@@ -46,6 +46,7 @@ func New(cfg Config) (*Transport, error) {
 	cfg.setDefaults()
 	t := &Transport{cfg: cfg}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.appends.resent = make(chan struct{})
 	t.lastLeader.Store(&raft.Server{})
 	for _, kind := range []link.Kind{
 		link.KindHeartbeat, link.KindAppend, link.KindVote, link.KindPreVote, link.KindTimeoutNow, link.KindInstall,
