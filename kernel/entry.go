@@ -90,6 +90,22 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	}
 
 	r := wire.Reader{Rest: b}
+	decoded, err := readEntryHeader(&r)
+	if err != nil {
+		return decoded, err
+	}
+	if decoded.kind == kindBatch {
+		decoded.commands = readCommands(&r, buffer)
+	}
+	if err := r.End(); err != nil {
+		return decoded, fmt.Errorf("entry: %w", err)
+	}
+	return decoded, nil
+}
+
+// readEntryHeader decodes the fields that precede an entry's commands. It returns an error if another build has written the
+// entry, and reports all other errors through r.
+func readEntryHeader(r *wire.Reader) (entry, error) {
 	version := r.Byte()
 	decoded := entry{kind: r.Byte()}
 	isNewer := version > entryVersion || decoded.kind > kindSession
@@ -109,10 +125,6 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	} else {
 		decoded.elapsed = r.Time(clustertime.Max)
 		decoded.unixMilli = r.Varint()
-		decoded.commands = readCommands(&r, buffer)
-	}
-	if err := r.End(); err != nil {
-		return decoded, fmt.Errorf("entry: %w", err)
 	}
 	return decoded, nil
 }

@@ -21,6 +21,16 @@ type Label struct {
 // LabelRack is the label that holds a member's rack. Members in different racks are preferred as voters.
 const LabelRack = "rack"
 
+// Cluster labels that track the backups.
+const (
+	// LabelLastBackup and LabelLastSnapshot record the last table backup and the last scheduled snapshot.
+	LabelLastBackup   = "last-backup"
+	LabelLastSnapshot = "last-snapshot"
+	// LabelSnapshotLevel holds the highest feature level of a saved snapshot. A member cannot track that itself: an
+	// upgrade restarts it, and another member may save the snapshot.
+	LabelSnapshotLevel = "snapshot-feature-level"
+)
+
 // SetLabel sets a label, or removes it if Value is empty. Name must not be empty; both are at most MaxNameBytes. The
 // command fails with CodeKeyNotFound for an unknown member, and with CodeInvalidField if it would exceed MaxLabels.
 type SetLabel Label

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -203,8 +204,13 @@ func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision 
 // Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease
 // that does not exist. A renewal is replicated like a write, so it survives a leader change. A lease is not renewed,
 // and its TTL is kernel.DeniedTTL, unless the caller may write all of its keys.
+//
+// Renew returns once the leader has applied the renewal, so this member may not have reached the revision yet.
 func (v *V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
 	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids}, anyUser)
+	if err == nil && len(result.TTLs) != len(ids) {
+		return nil, 0, fmt.Errorf("%w (the leader returned %d TTLs for %d leases)", ErrUnknown, len(result.TTLs), len(ids))
+	}
 	return result.TTLs, result.Revision, err
 }
 

@@ -3,10 +3,12 @@
 package campaign
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -159,13 +161,13 @@ func (s *StallCluster) trial(ctx context.Context, inject stall, asLeader bool) (
 		for end := time.Now().Add(stallTime); time.Now().Before(end) && process.Sleep(ctx, stallWriteInterval); {
 			clients.Go(func() {
 				began := time.Now()
-				if write(ctx) != nil || time.Since(began) >= stallSyncDelay/2 {
+				if write(ctx) != nil || time.Since(began) >= stallSyncDelay/2 || victim.isUnready(ctx) {
 					affected.Store(true)
 				}
 			})
 		}
 		if ctx.Err() == nil && !affected.Load() {
-			return errors.New("the stall has not delayed any write")
+			return errors.New("the stall has neither delayed a write nor failed a readiness check")
 		}
 		return ctx.Err()
 	})
@@ -173,4 +175,11 @@ func (s *StallCluster) trial(ctx context.Context, inject stall, asLeader bool) (
 		return 0, err
 	}
 	return s.Losses(ctx)
+}
+
+// isUnready reports whether the node fails /readyz. A follower of Holdfast shows no other sign of a slow disk. etcd 3.4
+// lacks the endpoint.
+func (n *node) isUnready(ctx context.Context) bool {
+	content, _ := n.Client.Request(ctx, stallWriteTimeout, http.MethodGet, n.ClientURL+"/readyz", nil, nil) // 503 is an error
+	return bytes.Contains(content, []byte("linearizable_read failed"))
 }

@@ -254,25 +254,22 @@ func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
 	s.baseNotBefore = time.Now().Add(min(s.interval(), pause))
 }
 
-// levelLabel is the cluster label with the highest feature level of a saved snapshot. A member cannot track that itself: an
-// upgrade restarts it, and another member may save the snapshot.
-const levelLabel = "snapshot-feature-level"
-
-// savedLevel returns the value of levelLabel. The first level needs no label.
+// savedLevel returns the value of kernel.LabelSnapshotLevel. The first level needs no label.
 func (s *Schedule) savedLevel() int {
-	level, err := strconv.Atoi(s.replica.Applied().Label(0, levelLabel))
+	level, err := strconv.Atoi(s.replica.Applied().Label(0, kernel.LabelSnapshotLevel))
 	if err != nil {
 		return 1
 	}
 	return level
 }
 
-// recordLevel raises levelLabel. A failure costs only another base, so it does not fail the snapshot.
+// recordLevel raises kernel.LabelSnapshotLevel. A failure costs only another base, so it does not fail the snapshot.
 func (s *Schedule) recordLevel(ctx context.Context, level int) {
 	if level <= s.savedLevel() {
 		return
 	}
-	result, err := s.replica.Propose(ctx, replica.Internal(), &kernel.SetLabel{Name: levelLabel, Value: strconv.Itoa(level)})
+	label := &kernel.SetLabel{Name: kernel.LabelSnapshotLevel, Value: strconv.Itoa(level)}
+	result, err := s.replica.Propose(ctx, replica.Internal(), label)
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -16,8 +16,8 @@ type Task string
 
 // Tasks whose last success is recorded.
 const (
-	TableBackup       Task = "last-backup"
-	ScheduledSnapshot Task = "last-snapshot"
+	TableBackup       Task = kernel.LabelLastBackup
+	ScheduledSnapshot Task = kernel.LabelLastSnapshot
 )
 
 // LastSuccess returns when the task last succeeded on any member, or the zero time. inLineage reports whether that was in

@@ -17,6 +17,8 @@ func TestFormatOfForwardedRequests(t *testing.T) {
 	for _, receipt := range golden.Examples[request.Receipt]() {
 		s.Add("KindPropose response", appendReceipt(newResponse(), *receipt), receipt)
 	}
+	plain := request.Receipt{LogIndex: 303, Term: 302, Accepted: true}
+	s.Add("KindPropose response without a renewal", appendReceipt(newResponse(), plain), plain)
 	s.Add("KindReadIndex request in term 302", EncodeTerm(302))
 	s.Add("KindReadIndex response with index 303, term 302", appendIndex(newResponse(), 303, 302))
 	s.Add("KindCommitNotice with index 303, term 302", appendIndex(nil, 303, 302))

@@ -44,12 +44,21 @@ func decodeProposal(b []byte) (request.ID, []byte, error) {
 	return request.ID(binary.BigEndian.Uint64(b)), command, nil
 }
 
+// appendReceipt appends the index, the term and a byte that is 1 if the command was accepted. For a renewal, the revision and
+// the TTLs follow as signed varints.
 func appendReceipt(dst []byte, receipt request.Receipt) []byte {
 	dst = appendIndex(dst, receipt.LogIndex, receipt.Term)
-	if receipt.Accepted {
-		return append(dst, 1)
+	if !receipt.Accepted {
+		return append(dst, 0)
 	}
-	return append(dst, 0)
+	dst = append(dst, 1)
+	if renewal := receipt.Renewal; renewal != nil {
+		dst = binary.AppendVarint(dst, renewal.Revision)
+		for _, ttl := range renewal.TTLs {
+			dst = binary.AppendVarint(dst, ttl)
+		}
+	}
+	return dst
 }
 
 func decodeReceipt(b []byte) (request.Receipt, error) {
@@ -57,10 +66,31 @@ func decodeReceipt(b []byte) (request.Receipt, error) {
 	if err != nil {
 		return request.Receipt{}, err
 	}
-	if index == 0 || len(rest) != 1 || rest[0] > 1 {
+	receipt := request.Receipt{LogIndex: kernel.LogIndex(index), Term: term, Accepted: len(rest) > 0 && rest[0] == 1}
+	isRejection := len(rest) == 1 && rest[0] == 0
+	if index == 0 || !receipt.Accepted && !isRejection {
 		return request.Receipt{}, fmt.Errorf("%w: invalid receipt", errMalformed)
 	}
-	return request.Receipt{LogIndex: kernel.LogIndex(index), Term: term, Accepted: rest[0] == 1}, nil
+	if len(rest) > 1 {
+		receipt.Renewal, err = decodeRenewal(rest[1:])
+	}
+	return receipt, err
+}
+
+// decodeRenewal decodes the end of a receipt. b must not be empty.
+func decodeRenewal(b []byte) (*request.Renewal, error) {
+	var numbers []int64
+	for len(b) > 0 {
+		number, size := binary.Varint(b)
+		if size <= 0 || len(numbers) > kernel.MaxRenewals {
+			return nil, fmt.Errorf("%w: invalid result of a renewal", errMalformed)
+		}
+		numbers = append(numbers, number)
+		b = b[size:]
+	}
+	renewal := &request.Renewal{Revision: numbers[0]}
+	renewal.TTLs = append(renewal.TTLs, numbers[1:]...) // nil if there are none, as on the leader
+	return renewal, nil
 }
 
 // decodeUvarintPair decodes two unsigned varints from the start of b, and returns the bytes that follow them.

@@ -12,8 +12,13 @@ import (
 )
 
 func TestReceiptRoundTrip(t *testing.T) {
-	for _, accepted := range []bool{false, true} {
-		want := request.Receipt{LogIndex: 3, Term: 2, Accepted: accepted}
+	for _, want := range []request.Receipt{
+		{LogIndex: 3, Term: 2},
+		{LogIndex: 3, Term: 2, Accepted: true},
+		{LogIndex: 3, Term: 2, Accepted: true, Renewal: &request.Renewal{Revision: 1}},
+		{LogIndex: 3, Term: 2, Accepted: true, Renewal: &request.Renewal{Revision: 1 << 50, TTLs: []int64{10, 0, kernel.DeniedTTL}}},
+		{LogIndex: 3, Term: 2, Accepted: true, Renewal: &request.Renewal{TTLs: make([]int64, kernel.MaxRenewals)}},
+	} {
 		got, err := decodeReceipt(appendReceipt(nil, want))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
@@ -31,7 +36,8 @@ func TestFailedCheckRoundTrip(t *testing.T) {
 }
 
 func TestMalformedBodiesAreRejected(t *testing.T) {
-	for _, body := range [][]byte{{}, {3}, {3, 2}, {0, 2, 1}, {3, 2, 2}, {3, 2, 1, 0}} {
+	tooManyTTLs := append([]byte{3, 2, 1, 2}, make([]byte, kernel.MaxRenewals+1)...)
+	for _, body := range [][]byte{{}, {3}, {3, 2}, {0, 2, 1}, {3, 2, 2}, {3, 2, 0, 0}, {3, 2, 1, 0x80}, tooManyTTLs} {
 		_, err := decodeReceipt(body)
 		require.ErrorIs(t, err, errMalformed, "%v", body)
 	}

@@ -475,7 +475,7 @@ func (b *batcher) entryApplied(e *inflightEntry, done *appliedEntry) {
 
 	b.counters.commitTime.ObserveDuration(time.Since(e.sealedAt))
 	for i, p := range e.proposals {
-		p.done(request.Receipt{LogIndex: done.index, Term: done.term, Accepted: done.results[i].Err == nil}, nil)
+		p.done(request.NewReceipt(done.index, done.term, p.command, done.results[i]), nil)
 	}
 	if notify {
 		b.followers.NotifyCommitted(done.index, done.term)

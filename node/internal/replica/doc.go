@@ -4,8 +4,9 @@
 //
 // # Guarantees
 //
-//   - An acknowledged write is in the logs of a quorum and applied on this member. It survives the failure of any
-//     minority. After ErrUnknown a write may or may not have been applied. After any other error it was not applied.
+//   - An acknowledged write is on the disks of a quorum, which need not include this member. It survives the failure of any
+//     minority, and this member has applied it, unless the write is a lease renewal. After ErrUnknown a write may or may
+//     not have been applied. After any other error it was not applied.
 //   - A linearizable read includes every write that was acknowledged anywhere before the call.
 //   - A local read returns this member's applied state. It never goes back in time, even across a restart.
 //
@@ -17,31 +18,58 @@
 // The proposer, whether leader or follower, waits until it has applied that index, and takes the result from its own
 // resultTable by request ID.
 //
+// The receipt of an accepted lease renewal contains the result, so its proposer does not wait. The leader has executed the
+// renewal like any other command, including the check that the users and roles which authorized it are still current. If
+// they are not, the receipt has no result, and the proposer waits until it has applied the change.
+//
 // A membership change waits in the leader's membershipQueue until package members has checked it.
 //
 // # Background syncs
 //
 // raft expects its log store to sync before it returns. logStore usually syncs in the background instead, so a leader
 // replicates while it syncs, and the entries that arrive during one sync share the next. This is safe because no entry
-// counts toward a commit, or is acknowledged to anyone, for a member that has not synced it. Each step names what fails
+// counts toward a commit for a member that has not synced it. Each step names what fails
 // when it is broken: an assertion (verify...), or a check of the simulator's host (check..., in package sim).
 //
 //   - The log treats an entry as synced only if it would survive a power failure, even if an earlier process wrote it.
 //     Checked by checkSynced and checkOpenedLog.
-//   - A follower responds only after it has synced all entries up to the request's last (awaitSynced in raftrpc).
-//     Checked by verifyResponse in raftrpc, and by checkAcknowledged.
+//   - A follower sends a success only after it has synced all entries up to the request's last, even if it has received or
+//     applied them before (handleAppend in raftrpc). Checked by verifyResponse in raftrpc, and by checkAcknowledged.
+//   - A truncation first waits for the pending syncs, so that they cannot bring back deleted entries (DeleteRange in wal).
+//     Checked by checkSynced.
 //   - raft counts the leader early, but every quorum of two or more voters includes a follower. raft receives a follower's
 //     success only after the leader has synced too (pipeline.exchange in raftrpc). Checked by verifyAcknowledged in raftrpc,
 //     fsm.verifyCommitted and checkMajority.
 //   - A sole voter syncs before it returns. So does any member that stores a configuration, which could leave only one
 //     voter (logStore.mustSync). Checked by fsm.verifyCommitted and checkStoring.
-//   - The state machine waits for the sync, so results, events and snapshots contain only synced entries (fsm.ApplyBatch).
-//     Checked by checkApplied.
 //
-// After a power failure, a member has therefore lost only entries that it never acknowledged. A leader can restart with a
-// shorter log than its followers, but never leads that term again, so it cannot reuse the indices. The term and the vote
-// are always synced first (checked by checkTermSynced and checkVoteSynced). Unsynced entries can only make a member deny a
-// vote that it could have granted.
+// After a power failure, a member has therefore lost only entries that it never acknowledged to a leader. A leader can
+// restart with a shorter log than its followers, but never leads that term again, so it cannot reuse the indices. The term
+// and the vote are always synced first (checked by checkTermSynced and checkVoteSynced). Unsynced entries can only make a
+// member deny a vote that it could have granted.
+//
+// # Applying before the sync
+//
+// A follower applies a committed routine entry (see [kernel.IsRoutineEntry]) without waiting for its own sync, so its disk
+// does not delay its clients. A crash can then take its state back to before results and events that it has served. This is
+// safe because the entries return unchanged, and no client reads the older state in the meantime:
+//
+//   - A majority has synced an entry before any member applies it, so every later leader has the entry. Checked by
+//     checkMajority.
+//   - A restarted member serves no reads or watches until its first linearizable read, which covers every entry that
+//     it had applied (Replica.syncOnce). Checked by TestFollowerRestartsWithoutEntriesThatItHasApplied.
+//   - Without a leader, a member still relies on its users, roles, members, settings and secrets. An entry that changes
+//     them waits for the sync, and so do all later entries (lastToSync). Checked by checkChangeSynced, and by
+//     TestOnlyListedCommandsAreRoutine in kernel. Logins do not wait, so a restarted member can accept one that has
+//     expired, like any follower that lags.
+//   - member/id is derived only from entries that wait, so it is never ahead of the log. Checked by
+//     TestOtherCommandsAndLaterEntriesWaitForSync.
+//   - A snapshot waits until its last entry is synced (fsmSnapshot.Persist). Checked by checkSnapshotSynced.
+//   - The files of a restarted member are thus those of a follower that has fallen behind, and no peer has been told that it
+//     has more. It is therefore not mistaken for a member that has lost its log. Checked by checkAcknowledged.
+//
+// The leader's replication window limits the entries that a follower holds only in memory. When the window is full, the
+// follower falls behind until its disk responds.
 //
 // # Reads
 //

@@ -58,9 +58,7 @@ type appliedEntry struct {
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	invariant.Check(func() error { return f.verifyCommitted(logs[len(logs)-1]) })
 	out := make([]any, len(logs))
-	// A follower can learn of a commit before it has synced the entries. Everything that it persists or serves must still be
-	// backed by its own log after a power failure.
-	if err := f.log.WaitSynced(logs[len(logs)-1].Index); err != nil {
+	if err := f.log.WaitSynced(lastToSync(logs)); err != nil {
 		// The log has reported the failure, and returns the error for all later entries too.
 		f.state.mu.Lock()
 		defer f.state.mu.Unlock()
@@ -73,6 +71,17 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		<-f.state.stop // keep raft from applying any later entry
 	}
 	return out
+}
+
+// lastToSync returns the index up to which the log must be synced before entries are applied, or 0 if they are all routine.
+// A follower can learn of a commit before it has synced the entries; see "Applying before the sync" in the package comment.
+func lastToSync(logs []*raft.Log) uint64 {
+	for _, l := range slices.Backward(logs) {
+		if l.Type != raft.LogCommand || !kernel.IsRoutineEntry(l.Data) {
+			return l.Index
+		}
+	}
+	return 0
 }
 
 // replayCommitted applies the entries that the log records as committed. Call it before raft starts.
@@ -107,8 +116,7 @@ func (f *fsm) applyAll(logs []*raft.Log, out []any) error {
 	return nil
 }
 
-// verifyCommitted checks that a leader has synced an entry before committing it. The wait in ApplyBatch would hide a
-// violation, but raft also passes its commit index to learners and reads.
+// verifyCommitted checks that a leader has synced an entry before committing it.
 func (f *fsm) verifyCommitted(l *raft.Log) error {
 	if err := f.log.VerifySynced(l.Index); err != nil && f.raft.isLeader() && f.raft.term() == l.Term {
 		return fmt.Errorf("the leader has committed an entry too early: %w", err)
@@ -303,7 +311,11 @@ func isSuperseded(err error) bool {
 	return err != nil && strings.HasSuffix(err.Error(), errSnapshotSuperseded.Error())
 }
 
+// Persist implements raft.FSMSnapshot. It first waits until the log has synced all entries that the snapshot covers.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	if err := s.fsm.log.WaitSynced(uint64(s.AppliedIndex())); err != nil {
+		return fmt.Errorf("persist snapshot: %w", err)
+	}
 	s.fsm.snapshotTurn <- struct{}{}
 	s.hasTurn = true
 	if s.installs != s.fsm.installs {

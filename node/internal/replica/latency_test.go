@@ -89,7 +89,7 @@ func TestSlowFollowerKeepsUpAndDelaysNoWrite(t *testing.T) {
 }
 
 // While one member's sync is in progress, its copy of an entry counts for nothing.
-func TestUnsyncedEntryIsNotCommittedOrApplied(t *testing.T) {
+func TestUnsyncedEntryDoesNotCountTowardCommit(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		size       int
@@ -120,7 +120,7 @@ func TestUnsyncedEntryIsNotCommittedOrApplied(t *testing.T) {
 				go func() { _, _ = leader.Propose(t.Context(), Unprivileged(), set("/k", "2")) }()
 				time.Sleep(syncTime - 1)
 				require.Equal(t, row.wantCommit, leader.raft.commitIndex() >= index)
-				require.Less(t, c.live[slow].appliedIndex(), index)
+				require.Equal(t, row.wantCommit, c.live[slow].appliedIndex() >= index)
 				c.eventually("applied", func() bool { return c.live[slow].appliedIndex() >= index })
 			})
 		})

@@ -89,7 +89,7 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 
 // StoreLogs adds entries to the log. If possible, it returns before they are durable, so that a leader replicates them
 // while it syncs (Raft dissertation, section 10.2.1), and a follower accepts further entries for its next sync. raft assumes
-// that they are durable, so the transport withholds acknowledgments until they are, and the state machine waits too.
+// that they are durable, so the transport withholds acknowledgments until they are.
 //
 // The commit index is written with the entries, so that it survives a restart. raft's own option for this is not used,
 // because it makes NewRaft apply those entries and deadlock if there are many. See fsm.replayCommitted.

@@ -62,8 +62,9 @@ func (r *Replica) AwaitRetries(ctx context.Context) {
 }
 
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
-// it. The leader confirms a membership change that this member cannot apply, such as its own removal. A rejection by
-// the state machine is a result, not an error. Propose does not retain c.
+// it. The leader confirms a membership change that this member cannot apply, such as its own removal. It also supplies the
+// result of an accepted [kernel.RenewLeases], so Propose does not wait for that to be applied. A rejection by the state
+// machine is a result, not an error. Propose does not retain c.
 //
 // A [kernel.Privileged] command is authorized for the caller (see [Caller.Permitted]), which overwrites its access
 // revision. It takes effect only if the caller is still permitted when it is applied. Privileged commands and
@@ -114,8 +115,8 @@ func (r *Replica) proposeLocally(ctx context.Context, command []byte) (ProposeRe
 // A commitFunc passes a command to a leader, and waits for the receipt.
 type commitFunc func(ctx context.Context, id request.ID, command []byte) (request.Receipt, error)
 
-// propose commits an encoded command, and returns the result of this member's state machine. It calls commit if this member
-// is not the leader, or its queue is full.
+// propose commits an encoded command, and returns its result. It calls commit if this member is not the leader, or its queue
+// is full.
 func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc) (ProposeResult, error) {
 	began := time.Now()
 	id := r.state.results.register()
@@ -123,7 +124,7 @@ func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc
 
 	// Fast path: the leader issues a receipt after it has applied the command, and needs no context of its own.
 	receipt, err := r.commitLocally(ctx, id, command)
-	defer invariant.Check(func() error { return r.state.results.verifyOutcome(id, receipt, err) })
+	defer invariant.Check(func() error { return r.state.results.verifyOutcome(id, command, receipt, err) })
 	if result := r.state.results.get(id); err == nil && result.LogIndex == receipt.LogIndex {
 		return result, nil
 	}
@@ -139,7 +140,18 @@ func (r *Replica) propose(ctx context.Context, command []byte, commit commitFunc
 	if err != nil {
 		return ProposeResult{}, err
 	}
+	if receipt.Renewal != nil && kernel.RenewsLeases(command) {
+		return renewalResult(receipt), nil
+	}
 	return r.awaitResult(ctx, id, command, receipt)
+}
+
+// renewalResult returns the result in the receipt of a renewal. Leases must outlive a hung disk, which can keep this member
+// from applying the entry for much longer than their TTLs.
+func renewalResult(receipt request.Receipt) ProposeResult {
+	v3 := &kernel.V3Result{TTLs: receipt.Renewal.TTLs}
+	v3.Revision = receipt.Renewal.Revision
+	return ProposeResult{Result: kernel.Result{V3: v3}, LogIndex: receipt.LogIndex, Term: receipt.Term}
 }
 
 // recoverResult returns the result of a command whose receipt was lost, or else unknown. A new leader commits the entries

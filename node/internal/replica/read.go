@@ -35,7 +35,7 @@ func (r *Replica) Local() (View, error) {
 	return r.localView(), nil
 }
 
-// checkLocalRead returns nil if the applied state is at least as new as every response that clients have received.
+// checkLocalRead returns nil if the applied state is at least as new as any that this member has served before.
 func (r *Replica) checkLocalRead() error {
 	if err := r.gate.checkServing(); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"sync"
 
 	"holdfast/node/internal/request"
@@ -66,13 +67,13 @@ func (t *resultTable) record(ids []byte, entry *appliedEntry) {
 }
 
 // verifyOutcome compares the leader's receipt or error with the local result, if the request has been applied.
-func (t *resultTable) verifyOutcome(id request.ID, receipt request.Receipt, err error) error {
+func (t *resultTable) verifyOutcome(id request.ID, command []byte, receipt request.Receipt, err error) error {
 	result := t.get(id)
 	if result.LogIndex == 0 || errors.Is(err, ErrUnknown) {
 		return nil
 	}
-	local := request.Receipt{LogIndex: result.LogIndex, Term: result.Term, Accepted: result.Err == nil}
-	if err != nil || receipt != local {
+	local := request.NewReceipt(result.LogIndex, result.Term, command, result.Result)
+	if err != nil || !reflect.DeepEqual(receipt, local) {
 		return fmt.Errorf("results: request %x was applied as %+v, but the leader reported %+v, %v", id, local, receipt, err)
 	}
 	return nil

@@ -188,7 +188,11 @@ func TestClusterContinuesWhenOneDiskStalls(t *testing.T) {
 				other := c.live[(i+1)%3]
 				disks.set(stalled.cfg.Dir, 25*time.Second)
 				_, err := stalled.Propose(context.Background(), Unprivileged(), set("/k", "1"))
-				require.ErrorIs(t, err, ErrUnknown)
+				if role == "leader" {
+					require.ErrorIs(t, err, ErrUnknown)
+				} else {
+					require.NoError(t, err)
+				}
 				c.put(other, "/k", "2")
 				c.eventually("a warning", reports(other, "the disk is not responding"))
 				require.ErrorIs(t, stalled.Assess().NotReady, timing.ErrDiskOverdue)
