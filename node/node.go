@@ -32,6 +32,8 @@ var (
 	ErrUnverified = cluster.ErrUnverified
 	// ErrNotMember means that this member is not in the cluster's member table.
 	ErrNotMember = cluster.ErrNotMember
+	// ErrOtherMember means that the data directory belongs to another member of the same cluster.
+	ErrOtherMember = cluster.ErrOtherMember
 	// ErrSelfRemoved means that this member was permanently removed from its cluster.
 	ErrSelfRemoved = replica.ErrRemoved
 	// ErrSuperseded means that this member has stopped in favor of another cluster: one that was recovered from its

@@ -79,7 +79,7 @@ func TestDiskErrorFailsOneMatchingOperation(t *testing.T) {
 	assert.Zero(t, m.diskFault(disk.OpSync, "f").Errno)
 	assert.Equal(t, disk.NoSpace, m.diskFault(disk.OpWrite, "f").Errno)
 	assert.Zero(t, m.diskFault(disk.OpWrite, "f").Errno)
-	assert.True(t, m.cond.explainsExit(engine.Exit{Exited: true, Code: 1}, 1))
+	assert.True(t, m.cond.explainsExit(engine.Exit{Exited: true, Code: 1}, []string{"write f: No space left on device"}, 1))
 }
 
 // Disk errors skip wazero's own open call, where they would cause a panic.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/node"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
@@ -192,12 +191,7 @@ func (f *formation) beginLife(m *machine, addr string) {
 // ended restarts a node that exited because it was removed or failed to join, and reports whether it did so.
 func (f *formation) ended(m *machine, e engine.Exit) bool {
 	m.node.life.To = f.w.Now()
-	last := ""
-	if n := len(m.Output()); n > 0 {
-		last = m.Output()[n-1]
-	}
-	if m.Panicked() || !e.Exited || e.Code != 1 ||
-		!strings.Contains(last, node.ErrSelfRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
+	if m.Panicked() || !formationErrors.covers(e, m.Output()) {
 		return false
 	}
 	f.s.checkRemovedExit(m, m.node.life.member)

@@ -6,7 +6,6 @@ import (
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/sim/disk"
-	"holdfast/sim/engine"
 
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
@@ -55,11 +54,6 @@ const allowedExitNanos = 10_000_000_000
 func (m *machine) allowExit(why string, at int64) {
 	m.cond.exitReason = why
 	m.cond.mayExitUntil = max(at, m.PausedUntil) + allowedExitNanos
-}
-
-// explainsExit reports whether an injected fault explains the exit.
-func (c *faultState) explainsExit(e engine.Exit, at int64) bool {
-	return e.Exited && e.Code == 1 && (c.destroyed != "" || c.hadDiskFault(at))
 }
 
 // hadDiskFault reports whether a disk operation has failed recently enough to explain an exit at the given time.

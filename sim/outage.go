@@ -25,7 +25,7 @@ func (w *world) outage(m *machine, from int64) (over func()) {
 func (w *world) outageAtEnd(m *machine, e engine.Exit) {
 	from := w.Now()
 	switch {
-	case m.membership.outside && e.Exited && !m.cond.explainsExit(e, w.Now()):
+	case m.membership.outside && e.Exited && !m.cond.explainsExit(e, m.Output(), w.Now()):
 		from = cmp.Or(m.membership.closed, w.Now()) + int64(httpd.ShutdownTimeout)*9/10
 	case m.cond.stopRequested > 0 && e.Exited && e.Code == 0:
 		from = m.shutdownDeadline()

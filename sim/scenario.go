@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"holdfast/jepsen/anomaly"
-	"holdfast/node"
 	"holdfast/sim/client"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
@@ -226,6 +225,7 @@ const restartPause = 500_000_000
 func (s *scenario) ended(m *machine, e engine.Exit) {
 	w := s.w
 	stopped := m.cond.stopRequested > 0
+	output := m.Output()
 	w.outageAtEnd(m, e)
 	w.silence(m.Name, "")
 	m.cond.stopRequested = 0
@@ -238,11 +238,15 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 			w.crash(m, e.Text)
 		}
 		return
-	case m == s.outsider && !m.Panicked():
+	case m == s.outsider:
+		stoppedCleanly := e.Killed || e.Exited && e.Code == 0
+		if m.Panicked() || !stoppedCleanly && !outsiderErrors.covers(e, output) {
+			w.crash(m, e.Text)
+		}
 		return
 	case m == s.drill:
 		switch {
-		case !m.Panicked() && (e.Killed || m.cond.explainsExit(e, w.Now())):
+		case !m.Panicked() && (e.Killed || m.cond.explainsExit(e, output, w.Now())):
 			w.At(w.Now()+restartPause, s.resumeDrill)
 		case m.Panicked() || e.Code != 0:
 			w.crash(m, e.Text)
@@ -262,18 +266,16 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		}
 		w.At(max(w.Now()+1_000_000, m.cond.downUntil), func() { s.startIfDown(m) })
 		return
-	case (m.membership.outside || m.membership.waits) && e.Exited && e.Code == 1:
+	case (m.membership.outside || m.membership.waits) && removedErrors.covers(e, output):
 		w.log(m.Name, "left", "the member was removed from the cluster")
 		s.checkRemovedExit(m, m.membership.formerID)
 		m.cond.downUntil = 1 << 62
 		return
-	case e.Exited && e.Code == 1 && w.failedToJoin(m):
-		fallthrough
-	case m.isForeign() && e.Exited && e.Code == 1: // a peer reported that its log is missing
+	case m.cond.destroyed == "" && unverifiedErrors.covers(e, output), m.isForeign() && foreignErrors.covers(e, output):
 		m.cond.downUntil = w.Now() + restartPause
 		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 		return
-	case !m.cond.explainsExit(e, w.Now()):
+	case !m.cond.explainsExit(e, output, w.Now()):
 		w.crash(m, e.Text)
 		return
 	case m.cond.destroyed == corrupted && w.participated(m) && !m.cond.hadDiskFault(w.Now()):
@@ -293,11 +295,6 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	}
 	m.cond.downUntil = w.Now() + restartPause
 	w.At(m.cond.downUntil, func() { s.startIfDown(m) })
-}
-
-// failedToJoin reports whether a new member may have exited because no peer could confirm its membership in time.
-func (w *world) failedToJoin(m *machine) bool {
-	return m.membership.joins > 0 && !w.participated(m) || m.cond.destroyed == "" && m.printed(node.ErrUnverified)
 }
 
 // participated reports whether the machine's most recent process has reported a Raft role.

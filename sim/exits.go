@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"holdfast/node"
+	"holdfast/sim/engine"
+	"holdfast/wal"
+)
+
+// An excuse lists the errors with which a process may exit in some situation. The host sees only their text. An exit with
+// any other error is a crash, so that an expected failure cannot hide an unexpected one.
+type excuse []string
+
+func excuseOf(errs ...error) (e excuse) {
+	for _, err := range errs {
+		e = append(e, err.Error())
+	}
+	return e
+}
+
+var (
+	// diskFaultErrors has the guest's texts for EIO and ENOSPC.
+	diskFaultErrors = excuse{"I/O error", "No space left on device"}
+	// destroyedErrors is keyed by faultState.destroyed.
+	destroyedErrors = map[string]excuse{
+		corrupted: excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost),
+		wiped:     slices.Concat(unexpectedMemberErrors, excuseOf(node.ErrDamaged)),
+	}
+	// unexpectedMemberErrors keep a static member with an empty disk from starting, if it has run before or is not listed.
+	unexpectedMemberErrors = append(excuseOf(node.ErrBootstrapped, node.ErrUnverified, node.ErrNotMember),
+		"--initial-cluster does not include this member", "--initial-cluster lists no other members")
+	// removedErrors allows for a removal before the member's first start.
+	removedErrors = excuseOf(node.ErrSelfRemoved, node.ErrNotMember, node.ErrUnverified)
+	// unverifiedErrors means that no peer has confirmed a new member in time.
+	unverifiedErrors = excuseOf(node.ErrUnverified)
+	// foreignErrors is for a process of another cluster, whose peers may know that it has lost its log.
+	foreignErrors = excuseOf(node.ErrBootstrapped, node.ErrUnverified)
+	// formationErrors is for a server that was removed, or whose --join has failed.
+	formationErrors = append(excuseOf(node.ErrSelfRemoved), "use --retry-join to retry automatically")
+	// outsiderErrors is for a node whose flags or data are wrong on purpose.
+	outsiderErrors = slices.Concat(unexpectedMemberErrors, excuseOf(node.ErrSelfRemoved, node.ErrOtherMember))
+)
+
+// covers reports whether a process that has printed output has exited with status 1 and one of the errors.
+func (x excuse) covers(e engine.Exit, output []string) bool {
+	message := finalError(output)
+	return e.Exited && e.Code == 1 && slices.ContainsFunc(x, func(text string) bool { return strings.Contains(message, text) })
+}
+
+// finalError returns the error at the end of a process's output, which can span several lines. It omits earlier log lines,
+// which may mention errors that the process has survived.
+func finalError(output []string) string {
+	start := len(output)
+	for start > 0 && !strings.HasPrefix(output[start-1], "[") {
+		start--
+	}
+	if start > 0 && strings.HasPrefix(output[start-1], "[ERROR] fatal:") {
+		start--
+	}
+	return strings.Join(output[start:], "\n")
+}
+
+// explainsExit reports whether an injected fault explains the exit of a process that has printed output.
+func (c *faultState) explainsExit(e engine.Exit, output []string, at int64) bool {
+	return destroyedErrors[c.destroyed].covers(e, output) || c.hadDiskFault(at) && diskFaultErrors.covers(e, output)
+}
