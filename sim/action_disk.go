@@ -18,6 +18,9 @@ func slowDisk(_ *nemesis, f *injection) (string, func()) {
 func hungDisk(n *nemesis, f *injection) (string, func()) {
 	m := f.target
 	m.DiskHung = true
+	if w := n.s.w; w.plan.HarmlessRun && f.Target.Role == fault.Follower && m != w.leader {
+		w.checkKeepsUp(m, f.ends)
+	}
 	return "fsync blocks on " + m.Name, func() {
 		m.DiskHung = slices.ContainsFunc(n.active, func(other *injection) bool { return other.Action == f.Action && other.target == m })
 	}

@@ -23,7 +23,13 @@ func powerCut(_ *nemesis, f *injection) (string, func()) {
 	if f.Target.Role.IsGroup() { // the machines restart at different times
 		m.cond.downUntil -= int64(f.chance(math.MaxUint64) % uint64(f.For/2+1))
 	}
-	m.KillAfter(f.Calls, func() { m.powerCut(f.chance) })
+	p := m.proc
+	m.KillAfter(f.Calls, func() {
+		if p.durable.hasUnsynced(p.last.index) {
+			m.w.reached(probeCutAfterEarlyApply)
+		}
+		m.powerCut(f.chance)
+	})
 	return fmt.Sprintf("%s loses power after %d more system calls", m.Name, f.Calls), nil
 }
 

@@ -31,6 +31,7 @@ type peerCall struct {
 	kind           link.Kind
 	caller, callee *process
 	term           uint64 // the caller's term, if the request has one
+	previous       uint64 // the index that precedes the entries of an AppendEntries
 	last           uint64 // the last index that a success acknowledges
 	sent           instant
 	arrival        arrival // at the callee
@@ -140,6 +141,7 @@ func (p *process) sentRequest(to *process, key callKey, kind link.Kind, payload 
 	case link.KindAppend, link.KindHeartbeat, link.KindInstall, link.KindVote:
 		f := decodeFrame(kind, payload)
 		c.term = f.Term
+		c.previous = f.Index
 		c.last = f.Index + f.Entries
 		p.checkTermSynced(f.Term)
 		p.noteCommitted(f.Commit)
@@ -153,7 +155,12 @@ func (p *process) sentRequest(to *process, key callKey, kind link.Kind, payload 
 		p.calls = map[callKey]*peerCall{}
 	}
 	p.calls[key] = c
-	return func() { c.arrival = to.newArrival() }
+	return func() {
+		c.arrival = to.newArrival()
+		if kind == link.KindAppend {
+			to.noteAppendArrived(c.previous, c.last)
+		}
+	}
 }
 
 // sentResponse checks a response. It returns the action for the response's arrival, or nil.

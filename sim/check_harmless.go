@@ -45,6 +45,24 @@ func (w *world) checkHarmless(run *jepsen.Run) jepsen.Result {
 	return c.Result()
 }
 
+// checkKeepsUp is called when the disk of one follower stalls until the given time. It checks that the follower is then at
+// most an election timeout behind the other members.
+func (w *world) checkKeepsUp(m *machine, until int64) {
+	maxLag := w.plan.Knobs.ElectionTimeout
+	if until-int64(maxLag) <= w.Now() {
+		return
+	}
+	w.At(until-int64(maxLag), func() {
+		committed := w.applied
+		w.At(until-1, func() {
+			if w.lastApplied(m) < committed {
+				w.violate(anomaly.Overreaction, m, "%s waits for its stalled disk to apply entry %d, which was committed %v ago",
+					m.Name, w.lastApplied(m)+1, maxLag)
+			}
+		})
+	})
+}
+
 // overdueSyncs returns the parts of the leader's syncs that clearly exceed the election timeout. The checkers add them to
 // the minimum lifetime of every key and lease, so they detect a lost lease even if its client did not try to renew it.
 //

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -11,8 +12,8 @@ import (
 	"holdfast/sim/disk"
 )
 
-// This file checks the section "Background syncs" in the comment of package replica. It reads the simulated disk to determine
-// what a power cut would leave, so a missing sync is a violation even if the power stays on.
+// This file checks the sections "Background syncs" and "Applying before the sync" in the comment of package replica. It reads
+// the simulated disk to determine what a power cut would leave, so a missing sync is a violation even if the power stays on.
 
 // durability tracks what a process has stored, and how much of that the host has found synced.
 type durability struct {
@@ -20,6 +21,12 @@ type durability struct {
 	written           []string       // the segments that were written since the log was last fully synced
 	logDir, stableDir string         // most recently used
 	term, voteTerm    uint64         // the highest values that were found synced
+	// changed describes what the entry that is being applied has changed, if that must survive a power cut.
+	changed string
+	// lastStored is the end of the entries that the process has last stored. wasSyncing is set if some were not durable
+	// when the last AppendEntries arrived.
+	lastStored uint64
+	wasSyncing bool
 }
 
 // pendingEntry is a log entry that is not durable yet.
@@ -101,6 +108,10 @@ func (p *process) checkOpenedLog() {
 func (p *process) checkStoring(first, last, term uint64) {
 	p.checkTermSynced(term)
 	d := &p.durable
+	if first <= d.lastStored && d.wasSyncing {
+		p.m.w.reached(probeTruncationDuringSync)
+	}
+	d.lastStored = last
 	d.pending = slices.DeleteFunc(d.pending, func(e pendingEntry) bool { return e.index >= first })
 	for _, e := range d.pending {
 		if e.isConfiguration {
@@ -143,10 +154,38 @@ func (p *process) checkAcknowledged(last, term uint64) {
 	}
 }
 
-// checkApplied checks that a member has synced an entry that it has applied.
-func (p *process) checkApplied(index uint64) {
-	if p.durable.hasUnsynced(index) {
-		p.violate(anomaly.DurabilityViolation, "applied entry %d before it had synced it", index)
+// noteAppendArrived is called when an AppendEntries with the entries after previous, up to last, reaches a member.
+func (p *process) noteAppendArrived(previous, last uint64) {
+	d := &p.durable
+	d.wasSyncing = len(d.pending) > 0
+	isResent := func(e pendingEntry) bool { return previous < e.index && e.index <= last }
+	if slices.ContainsFunc(d.pending, isResent) {
+		p.m.w.reached(probeResentDuringSync)
+	}
+}
+
+// checkChangeSynced is called when a member has applied an entry. It checks that a power cut cannot undo a change of the
+// members, the Raft configuration, the users or the roles, or a restore. It observes the entry's effect, and so does not
+// depend on the kernel's list of routine commands.
+func (p *process) checkChangeSynced(index uint64) {
+	d := &p.durable
+	if d.changed != "" && d.hasUnsynced(index) {
+		p.violate(anomaly.DurabilityViolation, "applied entry %d, which changes %s, before it had synced entry %d",
+			index, d.changed, d.pending[0].index)
+	}
+	d.changed = ""
+}
+
+// checkSnapshotSynced is called when a file or directory gets a new name. It checks that a member's own snapshot covers only
+// synced entries. A snapshot from the leader is ahead of the applied state, and replaces the log.
+func (p *process) checkSnapshotSynced(renamed string) {
+	var term, index uint64
+	_, name, _ := strings.Cut(renamed, snapshotFiles)
+	if _, err := fmt.Sscanf(name, "%d-%d-", &term, &index); err != nil {
+		return // not a snapshot
+	}
+	if d := &p.durable; index <= p.last.index && d.hasUnsynced(index) {
+		p.violate(anomaly.DurabilityViolation, "saved a snapshot of entry %d before it had synced entry %d", index, d.pending[0].index)
 	}
 }
 

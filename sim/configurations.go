@@ -68,7 +68,8 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 			lc.w.onConfiguration(p.m, &c)
 		}
 	case jepsen.Applied:
-		p.checkApplied(c.Index)
+		p.durable.changed = "the configuration"
+		p.checkChangeSynced(c.Index)
 		p.noteCommitted(c.Index)
 		own.identify(&c)
 		if e := (logEntry{index: c.Index, term: c.Term}); !all.applied[e] {

@@ -218,4 +218,7 @@ func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 	if errno == 0 {
 		p.durable.noteFile(op, path)
 	}
+	if errno == 0 && op == disk.OpRename {
+		p.checkSnapshotSynced(path)
+	}
 }

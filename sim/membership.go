@@ -51,6 +51,7 @@ func (w *world) notedTable(p *process, b []byte) error {
 	t.Life = p.m.Incarnation
 	t.At = p.Now()
 	w.tables = append(w.tables, t)
+	p.durable.changed = "the members"
 	p.changes.noteTable(&t, w.nextInstant())
 	if t.LogIndex > w.table.LogIndex {
 		w.table = t

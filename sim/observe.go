@@ -185,7 +185,9 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		w.onTransition(p.m)
 		w.onEvent(fault.Install, p.m)
 	} else {
-		p.checkApplied(c.LogIndex)
+		if p.durable.hasUnsynced(c.LogIndex) {
+			w.onEvent(fault.EarlyApply, p.m)
+		}
 		w.configurations.commits(c.Term)
 		if !p.applied && p.m.Incarnation > 1 {
 			w.onEvent(fault.Replay, p.m)
@@ -193,6 +195,10 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		p.applied = true
 		p.firstAppliedAt = cmp.Or(p.firstAppliedAt, p.m.w.Now())
 	}
+	if a.Swapped != nil {
+		p.durable.changed = "the data by a restore"
+	}
+	p.checkChangeSynced(c.LogIndex)
 	if c.LogIndex > w.applied {
 		if !c.Restored {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
@@ -250,6 +256,7 @@ func (w *world) notedAccess(p *process, b []byte) error {
 		w.onEvent(fault.Revocation, p.m)
 	}
 	w.access = append(w.access, a)
+	p.durable.changed = "the users or roles"
 	return nil
 }
 

@@ -109,7 +109,7 @@ var specs = []Spec{
 		Longest:      2500 * time.Millisecond,
 		Instant:      true,
 		AcceptsGroup: true,
-		Critical:     []Event{TearableWrite, Commit},
+		Critical:     []Event{TearableWrite, Commit, EarlyApply},
 		Causes:       afterRestart,
 	},
 	{

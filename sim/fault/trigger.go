@@ -34,6 +34,7 @@ const (
 	Request       Event = "request"        // a gRPC request, or an HTTP request other than a GET, arrives
 	Append        Event = "append"         // the leader begins to store entries
 	Commit        Event = "commit"         // an entry is applied for the first time
+	EarlyApply    Event = "early-apply"    // the member has applied an entry that it has not synced
 	LogWrite      Event = "log-write"      // a file of the log is written
 	TearableWrite Event = "tearable-write" // like LogWrite, but the write spans disk sectors
 	SnapshotFile  Event = "snapshot-file"  // a file of a Raft snapshot is accessed
@@ -73,6 +74,7 @@ var events = []EventSpec{
 	{Event: Request, Spontaneous: true, Burst: 1, Calls: 100, When: "as a request arrives"},
 	{Event: Append, Spontaneous: true, Burst: 2, Calls: 16, When: "as the leader stores entries"},
 	{Event: Commit, Spontaneous: true, Burst: 2, Calls: 16, When: "as an entry is committed"},
+	{Event: EarlyApply, Spontaneous: true, Burst: 8, Calls: 4, When: "after an unsynced entry is applied"},
 	{Event: LogWrite, Spontaneous: true, Burst: 6, Calls: 6, When: "during a log write"},
 	{Event: TearableWrite, Spontaneous: true, Burst: 3, Calls: 1, When: "during a log write that spans disk sectors"},
 	{Event: SnapshotFile, Spontaneous: true, Burst: 24, Calls: 8, When: "while a snapshot file is accessed"},

@@ -14,8 +14,8 @@ import (
 // harmlessFaults lists the faults of a harmless run.
 var harmlessFaults = []string{"pause", "partition/isolate", "partition/clients", "hung-disk"}
 
-// longestSharedStall is how long all disks may stall in a harmless run.
-const longestSharedStall = 3 * time.Second
+// longestDiskStall is how long all disks, or the disk of one follower, may stall in a harmless run.
+const longestDiskStall = 3 * time.Second
 
 // IsHarmlessRun reports whether the run has only faults that must cause nothing but a delay. Like a recovery run, it has
 // the default settings and one fault at a time, and a seed selects it only if the options specify nothing else.
@@ -45,7 +45,7 @@ func drawHarmlessRun(o Options) Plan {
 	p := drawDefaultRun(o, []int{1, 3, 3, 5}, []string{"ttl", "watch", etcdv3.LeaseWorkload, etcdv3.WatchWorkload})
 	p.HarmlessRun = true
 	p.drawBackup(&o)
-	p.TimeoutNanos = int64(3 * longestSharedStall)
+	p.TimeoutNanos = int64(3 * longestDiskStall)
 	return p
 }
 
@@ -66,8 +66,8 @@ func (sc *scheduler) addHarmlessFaults(names []string) {
 		f.Target.Role = oneOf(r, fault.Leader, fault.Leader, fault.Follower, fault.All)
 		switch f.Action {
 		case fault.HungDisk:
-			f.Target.Role = fault.All
-			f.For = oneOf(r, longestSharedStall, uniform(r, timeout/2, longestSharedStall))
+			f.Target.Role = oneOf(r, fault.All, fault.Follower)
+			f.For = oneOf(r, longestDiskStall, uniform(r, timeout/2, longestDiskStall))
 		case fault.Partition:
 			// The retransmission delay can double the outage, which adds to the interval between heartbeats.
 			f.For = uniform(r, timeout/4, timeout*2/5)

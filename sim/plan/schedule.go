@@ -275,7 +275,41 @@ func (sc *scheduler) addWithFollowUps(r *rand.Rand, spec fault.Spec, trigger fau
 		spec = oneOf(r, followUps...)
 		sc.add(r, spec, trigger)
 	}
+	// A sync normally takes about as long as a round trip, so few faults would coincide with one.
+	switch f := &sc.faults[first]; {
+	case f.Action == fault.HungDisk && !f.Target.Role.IsGroup() && chance(r, 60):
+		sc.interruptFollowerSync(r, f)
+	case f.Variant == fault.Isolate && f.Target.Role == fault.Leader && chance(r, 40):
+		sc.hangIsolatedLeader(r, f)
+	}
 	return &sc.faults[first]
+}
+
+// interruptFollowerSync aims a hung disk at a follower, and adds a follow-up for when that follower has applied unsynced
+// entries: a power cut, which loses them, or a reset, which makes the leader send them again.
+func (sc *scheduler) interruptFollowerSync(r *rand.Rand, hung *fault.Fault) {
+	actions := sc.among(fault.PowerCut, fault.Reset)
+	if len(actions) == 0 {
+		return
+	}
+	hung.Target.Role = fault.Follower
+	f := sc.add(r, oneOf(r, actions...), fault.Trigger{At: hung.Trigger.At, After: hung.ID, Event: fault.EarlyApply})
+	f.Target.Role = fault.Previous
+}
+
+// hangIsolatedLeader makes the disk of an isolated leader hang until just after the partition has ended. Its successor then
+// truncates a log that ends with both synced and unsynced entries.
+func (sc *scheduler) hangIsolatedLeader(r *rand.Rand, partition *fault.Fault) {
+	actions := sc.among(fault.HungDisk)
+	if len(actions) == 0 {
+		return
+	}
+	isolation := uniform(r, 2*recovery, 3*recovery)
+	partition.For = isolation
+	f := sc.add(r, actions[0], fault.Trigger{At: partition.Trigger.At, After: partition.ID, Event: fault.Append})
+	f.Trigger.Skip++ // the first entry must be synced
+	f.Target.Role = fault.Previous
+	f.For = isolation + uniform(r, 0, recovery/2)
 }
 
 // beforeQuiet returns the time that precedes the quiet period by d, but not the warm-up.
