@@ -37,7 +37,11 @@ func (t *Transport) receive(req *link.Request) {
 	}
 
 	if rpc.class == ClassAppend {
-		t.appends.unhandled.add(req.Go, func() { t.handleAppend(req, rpc, finish) })
+		t.appends.unhandled.add(func() { t.handleAppend(req, rpc, finish) })
+		req.Go(func() { // one goroutine usually does both steps, which saves CPU time
+			t.appends.unhandled.run()
+			t.appends.unsynced.run()
+		})
 		return
 	}
 	if install, ok := rpc.command.(*raft.InstallSnapshotRequest); ok {
@@ -93,7 +97,10 @@ func (t *Transport) handleAppend(req *link.Request, rpc inboundRequest, finish f
 
 	// The success also covers entries from earlier requests, or from this server's own term as the leader.
 	resent := t.appends.noteAccepted(match)
-	t.appends.unsynced.add(req.Go, func() { finish(resp, t.awaitSynced(match, resent)) })
+	t.appends.unsynced.add(func() { finish(resp, t.awaitSynced(match, resent)) })
+	if t.appends.unhandled.hasWaiting() { // the response must not wait until raft has handled those requests
+		req.Go(t.appends.unsynced.run)
+	}
 }
 
 // noteAccepted records that raft has accepted a request with the given matchIndex. It returns a channel that is closed once

@@ -97,6 +97,27 @@ func TestInboundEntriesAreBounded(t *testing.T) {
 	}
 }
 
+// raft blocks while it stores a configuration or a term.
+func TestResponseDoesNotWaitForLaterRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		handle := make(chan struct{})
+		defer close(handle)
+		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+			<-handle
+			return agree(rpc)
+		})
+		first, err := p.link().Start(link.KindAppend, appendAppendRequest(nil, senderTimeout, entries(1, 0, "a")))
+		require.NoError(t, err)
+		p.link().Notify(link.KindAppend, appendAppendRequest(nil, senderTimeout, entries(1, 1, "b")))
+		synctest.Wait()
+		handle <- struct{}{}
+		ctx, cancel := context.WithTimeout(t.Context(), senderTimeout)
+		defer cancel()
+		_, err = first.Wait(ctx)
+		require.NoError(t, err)
+	})
+}
+
 // raft keeps the entries that it gets, so later frames must not change them.
 func TestReceivedEntriesAreNotOverwritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

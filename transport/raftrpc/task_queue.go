@@ -2,41 +2,40 @@ package raftrpc
 
 import "sync"
 
-// taskQueue runs functions one at a time, in the order in which they were added. It has a goroutine only while it has tasks.
-// The zero value is an empty queue.
+// taskQueue holds functions that must run one at a time, in the order in which they were added. The zero value is an empty
+// queue.
 type taskQueue struct {
 	mu      sync.Mutex
 	waiting []func()
 	running bool
 }
 
-// add queues a task without blocking. If the queue is idle, it calls start, which must run its argument on a new goroutine.
-func (q *taskQueue) add(start func(func()), task func()) {
+// add queues a task. The caller must arrange for run to be called afterward.
+func (q *taskQueue) add(task func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, task)
-	if !q.running {
-		q.running = true
-		start(q.run)
-	}
 }
 
+// run runs tasks until the queue is empty. It returns immediately if another goroutine is doing so.
 func (q *taskQueue) run() {
-	for task := q.next(); task != nil; task = q.next() {
+	q.mu.Lock()
+	for !q.running && len(q.waiting) > 0 {
+		task := q.waiting[0]
+		q.waiting[0] = nil
+		q.waiting = q.waiting[1:]
+		q.running = true
+		q.mu.Unlock()
 		task()
+		q.mu.Lock()
+		q.running = false
 	}
+	q.mu.Unlock()
 }
 
-// next removes and returns the oldest task. If there is none, the queue becomes idle.
-func (q *taskQueue) next() func() {
+// hasWaiting reports whether any task has not started yet.
+func (q *taskQueue) hasWaiting() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) == 0 {
-		q.running = false
-		return nil
-	}
-	task := q.waiting[0]
-	q.waiting[0] = nil
-	q.waiting = q.waiting[1:]
-	return task
+	return len(q.waiting) > 0
 }
