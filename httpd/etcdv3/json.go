@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"strconv"
+
+	"holdfast/internal/stablejson"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -138,7 +139,7 @@ func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) err
 		if _, err := io.ReadFull(w.in, text); err != nil {
 			return err
 		}
-		quoted, _ := json.Marshal(validUTF8(string(text))) // never fails
+		quoted, _ := stablejson.Marshal(string(text)) // never fails
 		w.out = append(w.out, quoted...)
 	case protoreflect.Int64Kind:
 		w.out = append(w.out, '"')

@@ -2,6 +2,7 @@ package stablejson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -39,8 +40,8 @@ func (e *TypeError) Error() string {
 	return "field " + e.Field + " has the wrong type (" + e.Value + ")"
 }
 
-// Unmarshal is like [json.Unmarshal], but its error is ErrSyntax, ErrTruncated or a *TypeError. A TypeError names
-// only fields that have a JSON tag. The "string" option is not supported.
+// Unmarshal is like [json.Unmarshal], but its error is ErrSyntax, ErrTruncated or a *TypeError. The "string" option
+// is not supported.
 func Unmarshal(data []byte, v any) error {
 	err := json.Unmarshal(data, v)
 	if err == nil {
@@ -75,7 +76,9 @@ func locate(data []byte, t reflect.Type, path string) *TypeError {
 			_ = decoder.Decode(&value)
 			for _, field := range fields {
 				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-				if name != "" && name != "-" && strings.EqualFold(name, key) && !decodes(value, field.Type) {
+				name = cmp.Or(name, field.Name)
+				isDecoded := field.IsExported() && !field.Anonymous && name != "-"
+				if isDecoded && strings.EqualFold(name, key) && !decodes(value, field.Type) {
 					return locate(value, field.Type, strings.TrimPrefix(path+"."+name, "."))
 				}
 			}

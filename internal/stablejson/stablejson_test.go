@@ -29,6 +29,7 @@ func TestUnmarshalErrors(t *testing.T) {
 		ID      uint      `json:"id"`
 		Time    time.Time `json:"time"`
 		Ignored bool      `json:"-"`
+		Version int
 		Cluster *struct {
 			Nodes list `json:"nodes"`
 		} `json:"cluster"`
@@ -48,6 +49,7 @@ func TestUnmarshalErrors(t *testing.T) {
 		{`{"cluster":{"nodes":{}}}`, "field cluster.nodes has the wrong type (object)"},
 		{`{"id":"a","cluster":{"nodes":1}}`, "field id has the wrong type (string)"},
 		{`{"time":"noon"}`, "field time has the wrong type (string)"},
+		{`{"version":"1"}`, "field Version has the wrong type (string)"},
 		{`{"time":1}`, "field time has the wrong type (number)"},
 	} {
 		assert.EqualError(t, Unmarshal([]byte(c.data), new(request)), c.want, "%.40s", c.data)
