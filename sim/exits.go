@@ -26,7 +26,7 @@ var (
 	// destroyedErrors is keyed by faultState.destroyed.
 	destroyedErrors = map[string]excuse{
 		corrupted: excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost),
-		wiped:     slices.Concat(unexpectedMemberErrors, excuseOf(node.ErrDamaged)),
+		wiped:     slices.Concat(unexpectedMemberErrors, excuse{"member/id: " + node.ErrDamaged.Error()}),
 	}
 	// unexpectedMemberErrors keep a static member with an empty disk from starting, if it has run before or is not listed.
 	unexpectedMemberErrors = append(excuseOf(node.ErrBootstrapped, node.ErrUnverified, node.ErrNotMember),
@@ -35,7 +35,7 @@ var (
 	removedErrors = excuseOf(node.ErrSelfRemoved, node.ErrNotMember, node.ErrUnverified)
 	// unverifiedErrors means that no peer has confirmed a new member in time.
 	unverifiedErrors = excuseOf(node.ErrUnverified)
-	// foreignErrors is for a process of another cluster, whose peers may know that it has lost its log.
+	// foreignErrors is for a process of another cluster, whose peers may report that it has lost its log.
 	foreignErrors = excuseOf(node.ErrBootstrapped, node.ErrUnverified)
 	// formationErrors is for a server that was removed, or whose --join has failed.
 	formationErrors = append(excuseOf(node.ErrSelfRemoved), "use --retry-join to retry automatically")
@@ -49,17 +49,21 @@ func (x excuse) covers(e engine.Exit, output []string) bool {
 	return e.Exited && e.Code == 1 && slices.ContainsFunc(x, func(text string) bool { return strings.Contains(message, text) })
 }
 
-// finalError returns the error at the end of a process's output, which can span several lines. It omits earlier log lines,
-// which may mention errors that the process has survived.
+// finalError returns the last error in a process's output, which can span several lines. It omits the other log lines, which
+// may mention errors that the process has survived. They can also follow, because other goroutines run until the exit.
 func finalError(output []string) string {
-	start := len(output)
-	for start > 0 && !strings.HasPrefix(output[start-1], "[") {
-		start--
+	isLogLine := func(line string) bool { return strings.HasPrefix(line, "[") }
+	isFatal := func(line string) bool { return strings.HasPrefix(line, "[ERROR] fatal:") }
+	var lines []string
+	for _, line := range slices.Backward(output) {
+		if isFatal(line) || !isLogLine(line) {
+			lines = slices.Insert(lines, 0, line)
+		}
+		if isLogLine(line) && len(lines) > 0 {
+			break
+		}
 	}
-	if start > 0 && strings.HasPrefix(output[start-1], "[ERROR] fatal:") {
-		start--
-	}
-	return strings.Join(output[start:], "\n")
+	return strings.Join(lines, "\n")
 }
 
 // explainsExit reports whether an injected fault explains the exit of a process that has printed output.

@@ -45,6 +45,7 @@ func TestExcuseCoversOnlyTheErrorThatEndedTheProcess(t *testing.T) {
 		"returned error": {output: []string{"[INFO]  starting", "open log: I/O error"}, want: true},
 		"fatal error":    {output: []string{"[ERROR] fatal: sync: I/O error"}, want: true},
 		"joined errors":  {output: []string{"[ERROR] fatal: sync: I/O error", "close: closed"}, want: true},
+		"later log line": {output: []string{"[ERROR] fatal: sync: I/O error", "[WARN]  peer is unreachable"}, want: true},
 		"another error":  {output: []string{"open log: data on disk is corrupt"}},
 		"survived error": {output: []string{"[WARN]  snapshot: I/O error", "[ERROR] fatal: data on disk is corrupt"}},
 		"only a warning": {output: []string{"[WARN]  snapshot: I/O error"}},
