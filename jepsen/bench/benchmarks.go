@@ -39,6 +39,7 @@ var (
 	slowDisks      = delays{sync: 20 * time.Millisecond}
 	regions        = delays{roundTrip: 40 * time.Millisecond}
 	distantAndSlow = delays{roundTrip: 100 * time.Millisecond, sync: 50 * time.Millisecond}
+	slowDiskInZone = delays{roundTrip: zones.roundTrip, sync: 100 * time.Millisecond}
 )
 
 // latencyCases are the loads of each latency/ benchmark.
@@ -81,6 +82,7 @@ var benchmarks = slices.Concat(
 		latencyBenchmark("regions", environment{members: 3, delays: regions}),
 		latencyBenchmark("five-regions", environment{members: 5, delays: regions}),
 		latencyBenchmark("slow-follower", environment{members: 3, delays: zones, outlier: distantAndSlow}),
+		latencyBenchmark("follower-disk", environment{members: 3, delays: zones, outlier: slowDiskInZone, servesFromOutlier: true}),
 
 		{name: "v3/large-range", against: v3Only, run: overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
 

@@ -19,12 +19,13 @@ type delays struct {
 	sync      time.Duration // added to each sync
 }
 
-// An environment describes where a cluster runs. The first member is the leader, and the second is the follower that
-// serves clients.
+// An environment describes where a cluster runs. The first member is the leader.
 type environment struct {
 	members int
 	delays
 	outlier delays // if not zero, the longer delays of the last member
+	// servesFromOutlier makes the last member the follower that serves clients, instead of the second.
+	servesFromOutlier bool
 }
 
 // A latencyCase is a load whose median latency is measured.
@@ -48,8 +49,8 @@ func (c latencyCase) name() string {
 	return fmt.Sprintf("median %s/%s/%s", c.workload, pace, member)
 }
 
-// measure adds the median latency of each slice to row.
-func (c latencyCase) measure(ctx context.Context, r *runner, stores []*securedStore, row *Row) error {
+// measure sends the load to a member of each store, and adds the median latency of each slice to row.
+func (c latencyCase) measure(ctx context.Context, r *runner, stores []*securedStore, member int, row *Row) error {
 	l := r.load()
 	l.Workload = c.workload
 	l.Clients = c.clients
@@ -58,10 +59,6 @@ func (c latencyCase) measure(ctx context.Context, r *runner, stores []*securedSt
 	l.Slices = r.Sizes.LatencySlices
 	l.Slice = r.Sizes.LatencySlice
 	l.Warmup = l.Slice / 4
-	member := 0
-	if c.follower {
-		member = 1
-	}
 	var generators []*generator
 	for _, s := range stores {
 		generators = append(generators, newGenerator(s.targets[member]))
@@ -90,7 +87,7 @@ func (e environment) run(ctx context.Context, r *runner) error {
 		stores = append(stores, s)
 	}
 	for i, c := range latencyCases {
-		if err := c.measure(ctx, r, stores, rows[i]); err != nil {
+		if err := c.measure(ctx, r, stores, e.memberFor(c), rows[i]); err != nil {
 			return fmt.Errorf("%s: %w", c.name(), err)
 		}
 		for _, s := range stores {
@@ -100,6 +97,17 @@ func (e environment) run(ctx context.Context, r *runner) error {
 		}
 	}
 	return nil
+}
+
+// memberFor returns the position of the member that the clients of c connect to.
+func (e environment) memberFor(c latencyCase) int {
+	switch {
+	case !c.follower:
+		return 0
+	case e.servesFromOutlier:
+		return e.members - 1
+	}
+	return 1
 }
 
 // start starts a cluster of p in e, with TLS and authentication.
