@@ -252,7 +252,7 @@ func createLog(t *testing.T, dir string) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "header"), nil, 0o600))
 }
 
-// A caller that repeats an interrupted restore takes ErrHasData as proof that the first attempt has succeeded.
+// A caller that repeats an interrupted restore treats ErrHasData as proof that the first attempt has succeeded.
 func TestUnreadableMemberIsNotReportedAsData(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(MemberPath(dir), MemberPath(dir)))

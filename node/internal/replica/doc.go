@@ -28,8 +28,8 @@
 //
 // raft expects its log store to sync before it returns. logStore usually syncs in the background instead, so a leader
 // replicates while it syncs, and the entries that arrive during one sync share the next. This is safe because no entry
-// counts toward a commit for a member that has not synced it. Each step names what fails
-// when it is broken: an assertion (verify...), or a check of the simulator's host (check..., in package sim).
+// counts toward a commit for a member that has not synced it. Each step names what fails when it is broken: an assertion
+// (verify...), a check of the simulator's host (check..., in package sim), or a test.
 //
 //   - The log treats an entry as synced only if it would survive a power failure, even if an earlier process wrote it.
 //     Checked by checkSynced and checkOpenedLog.
@@ -62,8 +62,8 @@
 //     them waits for the sync, and so do all later entries (lastToSync). Checked by checkChangeSynced, and by
 //     TestOnlyListedCommandsAreRoutine in kernel. Logins do not wait, so a restarted member can accept one that has
 //     expired, like any follower that lags.
-//   - member/id is derived only from entries that wait, so it is never ahead of the log. Checked by
-//     TestOtherCommandsAndLaterEntriesWaitForSync.
+//   - member/id is derived only from the lineage, the members and their labels, so it is never ahead of the log.
+//     TestOtherCommandsAndLaterEntriesWaitForSync checks that their entries wait.
 //   - A snapshot waits until its last entry is synced (fsmSnapshot.Persist). Checked by checkSnapshotSynced.
 //   - The files of a restarted member are thus those of a follower that has fallen behind, and no peer has been told that it
 //     has more. It is therefore not mistaken for a member that has lost its log. Checked by checkAcknowledged.

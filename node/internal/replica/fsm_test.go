@@ -32,14 +32,9 @@ type hungFollower struct {
 	synced           uint64 // the end of the follower's log before the hang
 }
 
-func newHungFollower(t *testing.T, configure func(*Config)) *hungFollower {
+func newHungFollower(t *testing.T) *hungFollower {
 	h := &hungFollower{disks: newSlowDisks(t)}
-	h.testCluster = newCluster(t, 3, func(cfg *Config) {
-		defaultTiming(cfg)
-		if configure != nil {
-			configure(cfg)
-		}
-	})
+	h.testCluster = newCluster(t, 3, defaultTiming)
 	lead := h.testCluster.leader()
 	h.hung = (lead + 1) % 3
 	h.leader = h.live[lead]
@@ -64,7 +59,7 @@ func (h *hungFollower) awaitCatchUp() {
 
 func TestFollowerServesWhileItsDiskHangs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHungFollower(t, nil)
+		h := newHungFollower(t)
 		const steps = 500 // more entries than raft queues for the state machine
 		for i := range steps {
 			want := fmt.Sprint(i)
@@ -92,7 +87,7 @@ func TestOtherCommandsAndLaterEntriesWaitForSync(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				h := newHungFollower(t, nil)
+				h := newHungFollower(t)
 				index := uint64(h.propose(h.leader, command).LogIndex)
 				h.put(h.leader, "/k", "later")
 				time.Sleep(hangTime / 2)
@@ -105,7 +100,7 @@ func TestOtherCommandsAndLaterEntriesWaitForSync(t *testing.T) {
 
 func TestSnapshotWaitsForSync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHungFollower(t, nil)
+		h := newHungFollower(t)
 		applied := uint64(h.put(h.follower, "/k", "unsynced").LogIndex)
 		snapshot := h.follower.currentRaft().Snapshot()
 		time.Sleep(hangTime / 2)
@@ -117,7 +112,7 @@ func TestSnapshotWaitsForSync(t *testing.T) {
 
 func TestFollowerRestartsWithoutEntriesThatItHasApplied(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHungFollower(t, nil)
+		h := newHungFollower(t)
 		for i := range 10 {
 			h.put(h.follower, "/large", strings.Repeat("x", 300<<10)) // catching up takes several requests
 			h.put(h.follower, "/k", fmt.Sprint(i))
@@ -154,7 +149,7 @@ func TestRenewalsOutlastTheBacklog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const lease, ttl, missingLease = 7, 10, 8
 		const valueBytes, maxBacklogBytes = 100 << 10, 10 << 20 // the window, and the request that fills it
-		h := newHungFollower(t, nil)
+		h := newHungFollower(t)
 		h.propose(h.follower, &kernel.GrantLease{ID: lease, TTL: ttl})
 
 		for range 2 * ttl {
@@ -179,7 +174,7 @@ func TestRenewalsOutlastTheBacklog(t *testing.T) {
 // The caller authorizes the renewal again, which is futile until the follower has applied the change.
 func TestRenewalWithOutdatedPermissionsWaitsForSync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		h := newHungFollower(t, nil)
+		h := newHungFollower(t)
 		enabled := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName, Password: "hash"})
 		h.propose(h.leader, kernel.NewReplaceAccess(enabled))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
