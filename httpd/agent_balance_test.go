@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
+	"holdfast/node"
 	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/assert"
@@ -76,10 +77,10 @@ func (c *testCluster) openStreams(ctx context.Context) (awaitEnd func()) {
 
 // A client agent moves its requests and streams away from a sick follower, and uses it again once it has recovered.
 func TestClientAgentLeavesSickMember(t *testing.T) {
-	for _, fault := range []string{"slow disk", "no leader", "unreachable"} {
+	for _, fault := range []string{"hung disk", "no leader", "unreachable"} {
 		t.Run(fault, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				slowDir := slowDisks(t, 2*time.Second)
+				slowDir := slowDisks(t, 25*time.Second)
 				c := newTestCluster(t)
 				leader := c.Leader()
 				follower := 1
@@ -96,8 +97,10 @@ func TestClientAgentLeavesSickMember(t *testing.T) {
 				assert.Len(t, writeFor(t, agent, 5*time.Second), 3)
 
 				switch fault {
-				case "slow disk":
+				case "hung disk":
 					slowDir.Store(sick.Config.DataDir)
+					// Unlike a write, this change makes the follower wait for its disk.
+					require.NoError(t, leader.Member().SetQuota(t.Context(), node.Embedder(), 1<<30))
 				case "no leader":
 					c.Isolate(sick)
 					c.Network.Heal(sick.Config.Name, "n4")
