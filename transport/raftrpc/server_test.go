@@ -168,6 +168,7 @@ func FuzzServe(f *testing.F) {
 			p.link().Notify(link.Kind(kind)%link.KindPropose, request)
 			p.link().Notify(link.KindChunk, chunk)
 			time.Sleep(2 * DefaultInstallProgressTimeout)
+			synctest.Wait()
 			require.Zero(t, p.called.inbound.Load())
 			require.Zero(t, p.called.appends.entries.Load())
 			require.Empty(t, p.called.bodies.readers)
