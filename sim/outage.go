@@ -22,10 +22,10 @@ func (w *world) outage(m *machine, from int64) (over func()) {
 // can run fast by up to engine.MaxDriftPPM.
 //
 // A removed member starts its own graceful shutdown shortly before it closes its client port.
-func (w *world) outageAtEnd(m *machine, e engine.Exit) {
+func (w *world) outageAtEnd(m *machine, e engine.Exit, output []string) {
 	from := w.Now()
 	switch {
-	case m.membership.outside && e.Exited && !m.cond.explainsExit(e, m.Output(), w.Now()):
+	case m.membership.outside && e.Exited && !m.cond.explainsExit(e, output, w.Now()):
 		from = cmp.Or(m.membership.closed, w.Now()) + int64(httpd.ShutdownTimeout)*9/10
 	case m.cond.stopRequested > 0 && e.Exited && e.Code == 0:
 		from = m.shutdownDeadline()

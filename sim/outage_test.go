@@ -52,7 +52,7 @@ func TestKilledMemberMayDropResponses(t *testing.T) {
 		advance(t, w, signaledAt+c.took)
 		m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 		m.cond.stopRequested = c.signaledAt
-		w.outageAtEnd(m, c.e)
+		w.outageAtEnd(m, c.e, nil)
 		assert.Equal(t, c.want, w.outages, c.name)
 	}
 }
@@ -63,17 +63,17 @@ func TestCleanMemberRemovalIsNotAnOutage(t *testing.T) {
 	advance(t, w, 5e9)
 	m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
 	m.membership.outside = true
-	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1}, nil)
 	assert.Empty(t, w.outages)
 	m.membership.closed = 4e9
-	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1}, nil)
 	assert.Empty(t, w.outages)
 	m.membership.closed = 3e9
-	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1}, nil)
 	assert.Equal(t, []jepsen.Outage{{Member: "m1", From: 4.8e9, To: 5e9}}, w.outages)
 	m.membership.closed = 0
 	m.allowExit("a disk error", w.Now())
-	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
+	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1}, []string{"sync log: I/O error"})
 	assert.Len(t, w.outages, 2)
 }
 

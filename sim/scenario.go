@@ -226,7 +226,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	w := s.w
 	stopped := m.cond.stopRequested > 0
 	output := m.Output()
-	w.outageAtEnd(m, e)
+	w.outageAtEnd(m, e, output)
 	w.silence(m.Name, "")
 	m.cond.stopRequested = 0
 	if m == s.client && w.location != nil {
