@@ -37,8 +37,10 @@ var (
 	unverifiedErrors = excuseOf(node.ErrUnverified)
 	// foreignErrors is for a process of another cluster, whose peers may report that it has lost its log.
 	foreignErrors = excuseOf(node.ErrBootstrapped, node.ErrUnverified)
-	// formationErrors is for a server that was removed, or whose --join has failed.
-	formationErrors = append(excuseOf(node.ErrSelfRemoved), "use --retry-join to retry automatically")
+	// connectionErrors are the ways in which a node fails to reach a peer. The last is its rejection of the gossip from a
+	// member that it could not query.
+	connectionErrors = excuse{"transport: dial ", "no response from ", "no valid response from ",
+		"specify the peer address of a running member", "this server is not configured to join that cluster"}
 	// outsiderErrors is for a node whose flags or data are wrong on purpose.
 	outsiderErrors = slices.Concat(unexpectedMemberErrors, excuseOf(node.ErrSelfRemoved, node.ErrOtherMember))
 )
@@ -47,6 +49,12 @@ var (
 func (x excuse) covers(e engine.Exit, output []string) bool {
 	message := finalError(output)
 	return e.Exited && e.Code == 1 && slices.ContainsFunc(x, func(text string) bool { return strings.Contains(message, text) })
+}
+
+// failedToReachJoinAddress reports whether a process that has printed output has exited because it could not reach the
+// address in --join.
+func failedToReachJoinAddress(e engine.Exit, output []string) bool {
+	return strings.HasPrefix(finalError(output), "--join: ") && connectionErrors.covers(e, output)
 }
 
 // finalError returns the last error in a process's output, which can span several lines. It omits the other log lines, which
@@ -68,5 +76,10 @@ func finalError(output []string) string {
 
 // explainsExit reports whether an injected fault explains the exit of a process that has printed output.
 func (c *faultState) explainsExit(e engine.Exit, output []string, at int64) bool {
-	return destroyedErrors[c.destroyed].covers(e, output) || c.hadDiskFault(at) && diskFaultErrors.covers(e, output)
+	return destroyedErrors[c.destroyed].covers(e, output) || c.diskFaultExplainsExit(e, output, at)
+}
+
+// diskFaultExplainsExit is like explainsExit, but considers only failed disk operations.
+func (c *faultState) diskFaultExplainsExit(e engine.Exit, output []string, at int64) bool {
+	return c.hadDiskFault(at) && diskFaultErrors.covers(e, output)
 }

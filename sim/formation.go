@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/node"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
@@ -191,7 +192,9 @@ func (f *formation) beginLife(m *machine, addr string) {
 // ended restarts a node that exited because it was removed or failed to join, and reports whether it did so.
 func (f *formation) ended(m *machine, e engine.Exit) bool {
 	m.node.life.To = f.w.Now()
-	if m.Panicked() || !formationErrors.covers(e, m.Output()) {
+	removed := excuseOf(node.ErrSelfRemoved).covers(e, m.Output())
+	excused := removed || failedToReachJoinAddress(e, m.Output())
+	if m.Panicked() || !excused {
 		return false
 	}
 	f.s.checkRemovedExit(m, m.node.life.member)

@@ -35,6 +35,19 @@ func TestExitAfterInjectedFaultIsNotReportedAsCrash(t *testing.T) {
 	output = []string{"open log: " + wal.ErrCorrupt.Error()}
 	assert.True(t, c.explainsExit(gaveUp, output, 1<<60), "what is lost stays lost")
 	assert.False(t, c.explainsExit(engine.Exit{Code: 1}, output, at), "but must not crash")
+	m.allowExit("a disk error", at)
+	assert.False(t, c.diskFaultExplainsExit(gaveUp, output, at), "a failed disk operation does not explain corrupt data")
+}
+
+func TestFailedJoinIsExcusedOnlyForConnectionErrors(t *testing.T) {
+	for message, want := range map[string]bool{
+		"--join: join m1:2380: EOF; specify the peer address of a running member": true,
+		"--join: join m1:2380: no response from m1:2380":                          true,
+		"--join: join m1:2380: the peer is in another datacenter":                 false,
+		"restore: no response from m1:2380":                                       false,
+	} {
+		assert.Equal(t, want, failedToReachJoinAddress(engine.Exit{Exited: true, Code: 1}, []string{message}), message)
+	}
 }
 
 func TestExcuseCoversOnlyTheErrorThatEndedTheProcess(t *testing.T) {

@@ -278,7 +278,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	case !m.cond.explainsExit(e, output, w.Now()):
 		w.crash(m, e.Text)
 		return
-	case m.cond.destroyed == corrupted && w.participated(m) && !m.cond.hadDiskFault(w.Now()):
+	case m.cond.destroyed == corrupted && w.participated(m) && !m.cond.diskFaultExplainsExit(e, output, w.Now()):
 		w.violate(anomaly.DurabilityViolation, m,
 			"%s participated in the cluster with corrupted data on its disk, and later crashed because of it: %s",
 			m.Name, strings.Join(m.Output(), " | "))
