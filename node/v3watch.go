@@ -35,7 +35,7 @@ type WatchStream struct {
 }
 
 // Watch returns an empty watch stream, which the caller must close. The stream never starts before a revision that this
-// member has served.
+// member has served, except in the response to a renewal, which has the leader's revision.
 func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 	v.m.AwaitReady(ctx)
 	if _, err := v.m.replica.Local(); err != nil {

@@ -58,7 +58,7 @@ func (p *renewalPacer) delay(now time.Time, idle time.Duration) time.Duration {
 const minDelayableSeconds = 2
 
 // canDelayRenewal reports whether a lease has enough time left that its renewal may wait. A client that renews late, or
-// that the delays have slowed down, is thus served immediately.
+// that the delays have slowed down, is thus served immediately, unless this member has fallen behind.
 func canDelayRenewal(view *kernel.View, id int64) bool {
 	l, ok := view.V3.Leases.Get(id)
 	remaining := l.Remaining(int64(view.Clock.Now))

@@ -59,14 +59,14 @@
 //   - A restarted member serves no reads or watches until its first linearizable read, which covers every entry that
 //     it had applied (Replica.syncOnce). Checked by TestFollowerRestartsWithoutEntriesThatItHasApplied.
 //   - Without a leader, a member still relies on its users, roles, members, settings and secrets. An entry that changes
-//     them waits for the sync, and so do all later entries (lastToSync). Checked by checkChangeSynced, and by
-//     TestOnlyListedCommandsAreRoutine in kernel. Logins do not wait, so a restarted member can accept one that has
-//     expired, like any follower that lags.
+//     them waits for the sync, and later entries wait behind it (lastToSync). Checked by checkChangeSynced, and by
+//     TestOnlyListedCommandsAreRoutine in kernel. Logins do not wait, so a restarted member can accept and renew one that
+//     has expired, like any follower that lags.
 //   - member/id is derived only from the lineage, the members and their labels, so it is never ahead of the log.
 //     TestOtherCommandsAndLaterEntriesWaitForSync checks that their entries wait.
 //   - A snapshot waits until its last entry is synced (fsmSnapshot.Persist). Checked by checkSnapshotSynced.
-//   - The files of a restarted member are thus those of a follower that has fallen behind, and no peer has been told that it
-//     has more. It is therefore not mistaken for a member that has lost its log. Checked by checkAcknowledged.
+//   - The files of a restarted member are thus those of a follower that has fallen behind, and it has acknowledged no later
+//     entry to a leader. It is therefore not mistaken for a member that has lost its log. Checked by checkAcknowledged.
 //
 // The leader's replication window limits the entries that a follower holds only in memory. When the window is full, the
 // follower falls behind until its disk responds.
