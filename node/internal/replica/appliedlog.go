@@ -35,7 +35,11 @@ func (r *Replica) AppliedLog() *AppliedLog {
 	r.state.mu.Unlock()
 
 	// raft applies a snapshot from the leader before it deletes the log that conflicts with it.
-	snapshot := r.stores.snapshotEndUpTo(uint64(l.Last.Index))
+	snapshot, err := r.stores.snapshotEndUpTo(uint64(l.Last.Index))
+	if err != nil {
+		l.obsolete = l.Last.Index // any entry may conflict
+		return l
+	}
 	var entry raft.Log
 	if err := r.stores.log.GetLog(snapshot.index, &entry); err != nil || entry.Term != snapshot.term {
 		l.obsolete = kernel.LogIndex(snapshot.index)

@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -312,6 +314,28 @@ func TestInterruptedBootstrapIsDetected(t *testing.T) {
 	require.NoError(t, st.findEnd(""))
 	require.Equal(t, members.LogPosition{Index: 1, Term: 1}, st.endAtOpen)
 	require.False(t, st.bootstrapInterrupted())
+	require.NoError(t, st.log.Close())
+}
+
+func TestFailedListingOfSnapshotsDoesNotMakeMemberNew(t *testing.T) {
+	cfg := &Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})}
+	open := func() *stores {
+		st, err := openStores(cfg, newState(nil, watch.Limits{}), wal.Options{Fatal: func(err error) { t.Error(err) }})
+		require.NoError(t, err)
+		return st
+	}
+	stopped := &StoppedMember{stores: open(), State: kernel.New(), LastTerm: 1, term: 1}
+	require.True(t, stopped.stores.hasOnlyInitialState())
+	require.NoError(t, stopped.stores.stable.SetUint64(keyTerm, 1))
+	require.NoError(t, stopped.KeepOnly(members.Peer{ID: 1, Addr: "n0:2380"}, kernel.Member{ID: 1}, kernel.Lineage{1}))
+	require.NoError(t, stopped.Close())
+
+	st := open()
+	dir := filepath.Join(cfg.Dir, "snapshots")
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.WriteFile(dir, nil, 0o600)) // a file cannot be listed
+	require.False(t, st.bootstrapInterrupted())
+	require.False(t, st.hasOnlyInitialState())
 	require.NoError(t, st.log.Close())
 }
 

@@ -77,12 +77,8 @@ func (m *StoppedMember) read() error {
 	if err != nil {
 		return fmt.Errorf("read the commit index: %w", err)
 	}
-	lastIndex, err := m.stores.log.LastIndex()
-	if err != nil {
-		return fmt.Errorf("read the last index: %w", err)
-	}
 	m.term, err = m.stores.stable.GetUint64(keyTerm)
-	neverStarted := errors.Is(err, wal.ErrNotFound) && lastIndex == 0 && m.stores.newestSnapshotIndex() == 0
+	neverStarted := errors.Is(err, wal.ErrNotFound) && m.stores.endAtOpen.Index == 0
 	if err != nil && !neverStarted {
 		return fmt.Errorf("read the term: %w", err)
 	}

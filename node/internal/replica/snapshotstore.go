@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"holdfast/kernel"
 
@@ -29,7 +30,11 @@ type snapshotStore struct {
 
 // List implements raft.SnapshotStore.
 func (s snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	if !s.offersState() || s.stores.state.appliedIndex.Load() <= s.stores.newestSnapshotIndex() {
+	newest, err := s.stores.snapshotEndUpTo(math.MaxUint64)
+	if err != nil {
+		return nil, err
+	}
+	if !s.offersState() || s.stores.state.appliedIndex.Load() <= newest.index {
 		return s.SnapshotStore.List()
 	}
 	meta, _, err := s.copyState()

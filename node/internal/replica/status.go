@@ -159,14 +159,12 @@ func (r *Replica) serveClusterInfo(_ context.Context, _ peer.Caller, req cluster
 	}
 
 	rf := r.currentRaft()
-	lastIndex, err := r.stores.log.LastIndex()
 	_, leader := rf.LeaderWithID()
 	inCurrentTerm := leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm()
-	noCommands := err == nil && lastIndex <= 1 // the first entry is the initial configuration
 	switch {
 	case inCurrentTerm && r.appliedAll():
 		info.Freshness = UpToDate
-	case noCommands && r.stores.newestSnapshotIndex() <= uint64(kernel.RestoredIndex):
+	case r.stores.hasOnlyInitialState():
 		info.Freshness = Empty
 	}
 	view := r.state.view()

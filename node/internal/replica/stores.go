@@ -143,16 +143,10 @@ func (st *stores) findEnd(stablePath string) error {
 // bootstrapInterrupted reports whether the disk contains term 1 and nothing else: no entry, no
 // snapshot, no vote.
 func (st *stores) bootstrapInterrupted() bool {
-	end, err := st.log.LastIndex()
 	term, termErr := st.stable.GetUint64(keyTerm)
 	_, voteErr := st.stable.GetUint64(keyVoteTerm)
-	if err != nil || termErr != nil {
-		return false
-	}
-	if voteErr == nil {
-		return false // the member has voted
-	}
-	return end == 0 && term == 1 && st.newestSnapshotIndex() == 0
+	hasVoted := voteErr == nil
+	return termErr == nil && term == 1 && !hasVoted && st.endAtOpen.Index == 0
 }
 
 // lastVoteTerm returns the term of this member's last vote, 0 if it has never voted.
@@ -176,12 +170,11 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read last log index: %w", err)
 	}
-	if _, err := st.snapshots.List(); err != nil { // appliedSnapshotEnd would report that there is no snapshot
-		return false, fmt.Errorf("list snapshots: %w", err)
+	end, err := st.snapshotEndUpTo(st.state.appliedIndex.Load())
+	if err != nil {
+		return false, err
 	}
-	var snapshot members.LogPosition
-	snapshot.Index, snapshot.Term = st.appliedSnapshotEnd()
-	return last == 0 && raftIndexIsBeyond(stats, snapshot), nil
+	return last == 0 && raftIndexIsBeyond(stats, members.LogPosition{Index: end.index, Term: end.term}), nil
 }
 
 // raftIndexIsBeyond reports whether raft's last entry, according to stats, is missing from the snapshot: its index is
@@ -212,7 +205,7 @@ type snapshotCache struct {
 type snapshotEnd struct{ index, term, size, configurationIndex uint64 }
 
 // snapshotEndUpTo returns the end of the newest intact snapshot that ends at or before index, or zeros if there is none.
-func (st *stores) snapshotEndUpTo(index uint64) snapshotEnd {
+func (st *stores) snapshotEndUpTo(index uint64) (snapshotEnd, error) {
 	cache := &st.snapshotCache
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -220,7 +213,10 @@ func (st *stores) snapshotEndUpTo(index uint64) snapshotEnd {
 	changes := st.snapshots.Changes()
 	if !cache.valid || changes != cache.changes {
 		snapshots, err := st.snapshots.List()
-		cache.valid = err == nil // after an error, the next call tries again
+		if err != nil {
+			return snapshotEnd{}, err
+		}
+		cache.valid = true
 		cache.changes = changes
 		cache.ends = nil
 		for _, s := range snapshots {
@@ -235,24 +231,37 @@ func (st *stores) snapshotEndUpTo(index uint64) snapshotEnd {
 	for _, end := range cache.ends {
 		if end.index <= index {
 			invariant.Check(func() error { return st.verify(end) })
-			return end
+			return end, nil
 		}
 	}
-	return snapshotEnd{}
+	return snapshotEnd{}, nil
 }
 
-// newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
-func (st *stores) newestSnapshotEnd() snapshotEnd { return st.snapshotEndUpTo(math.MaxUint64) }
+// newestSnapshotEnd returns the end of the newest intact snapshot. Zeros do not prove that there is none, because they
+// also follow a failed listing.
+func (st *stores) newestSnapshotEnd() snapshotEnd {
+	end, _ := st.snapshotEndUpTo(math.MaxUint64)
+	return end
+}
 
-// newestSnapshotIndex returns the last log index of the newest intact snapshot, even if it has not been applied.
+// newestSnapshotIndex returns the index of newestSnapshotEnd, even if that snapshot has not been applied.
 func (st *stores) newestSnapshotIndex() uint64 {
 	return st.newestSnapshotEnd().index
 }
 
-// appliedSnapshotEnd returns the last index and term of the newest snapshot that has been applied, or zeros if there is
-// none. All entries up to that index are committed. It skips a snapshot that is being installed, or failed to load.
+// hasOnlyInitialState reports whether the disk is known to hold at most the initial configuration, or a restored snapshot.
+func (st *stores) hasOnlyInitialState() bool {
+	if last, err := st.log.LastIndex(); err != nil || last > 1 {
+		return false
+	}
+	newest, err := st.snapshotEndUpTo(math.MaxUint64)
+	return err == nil && newest.index <= uint64(kernel.RestoredIndex)
+}
+
+// appliedSnapshotEnd returns the last index and term of the newest snapshot that has been applied, or zeros if none is
+// known. All entries up to that index are committed. It skips a snapshot that is being installed, or failed to load.
 func (st *stores) appliedSnapshotEnd() (index, term uint64) {
-	end := st.snapshotEndUpTo(st.state.appliedIndex.Load())
+	end, _ := st.snapshotEndUpTo(st.state.appliedIndex.Load()) // zero is a safe lower bound
 	return end.index, end.term
 }
 
