@@ -217,11 +217,15 @@ func (l *Lineage) locate(target Target) (Range, error) {
 			return Range{}, err
 		}
 	}
-	failure := &UnrecoverableError{Target: target}
-	for _, r := range slices.Backward(l.Ranges()) {
+	// Every range is tried, because a clock may have stepped back in a gap.
+	ranges := l.Ranges()
+	for _, r := range slices.Backward(ranges) {
 		if r.Contains(target) || target.isEnd() && r.Last.Index == l.End().Index {
 			return r, nil
 		}
+	}
+	failure := &UnrecoverableError{Target: target}
+	for _, r := range slices.Backward(ranges) {
 		if !target.precedes(r.First) {
 			failure.Before = &r.Last
 			break

@@ -187,6 +187,14 @@ func TestTimePassedTwiceIsRejected(t *testing.T) {
 	}
 }
 
+func TestEndOfRangeIsFoundAfterClockStepsBackInGap(t *testing.T) {
+	s := newSource(t, kernel.Lineage{1}).putAt(50, 60, 10, 20)
+	s.saveBase(2)
+	s.saveLog(3, 3)
+	s.saveBase(5)
+	s.requireState(Target{Time: second(60)}, 3)
+}
+
 func TestMisleadingBaseIsNotUsed(t *testing.T) {
 	s := newSource(t, kernel.Lineage{1}).putAt(10, 20, 30, 40)
 	s.saveBase(1)
