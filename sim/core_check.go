@@ -81,14 +81,14 @@ type sampledMember struct {
 }
 
 // healthErrors lists the ways in which health checks can contradict the requests that precede them. A member that is
-// merely slow may report either state.
+// merely slow may report either state. That includes a follower with a slow disk, although its requests are fast.
 var healthErrors = [...]struct {
 	text    string
-	matches func(*operator.Sample) bool
+	matches func(*machine, *operator.Sample) bool
 }{
 	{
 		text: "failed quorum reads, but /readyz or /health succeeded",
-		matches: func(s *operator.Sample) bool {
+		matches: func(_ *machine, s *operator.Sample) bool {
 			// A load balancer that dropped a busy member would only overload the others.
 			busy := strings.Contains(s.Read.Error, node.ErrBusy.Error())
 			return s.Read.Error != "" && !busy && (s.Ready.Error == "" || s.Healthy.Error == "")
@@ -96,11 +96,20 @@ var healthErrors = [...]struct {
 	},
 	{
 		text: "served all requests promptly, but /readyz or /health failed",
-		matches: func(s *operator.Sample) bool {
-			prompt := max(s.Read.Took, s.Write.Took, s.Watch.Took) < promptResponse
+		matches: func(m *machine, s *operator.Sample) bool {
+			prompt := max(s.Read.Took, s.Write.Took, s.Watch.Took, m.syncLatency()) < promptResponse
 			return prompt && problemOf(s) == "" && s.Ready.Error+s.Healthy.Error != ""
 		},
 	},
+}
+
+// syncLatency returns the duration of the last or the current sync of the log, whichever is longer. It is 0 if the machine
+// is down.
+func (m *machine) syncLatency() time.Duration {
+	if m.proc == nil {
+		return 0
+	}
+	return time.Duration(max(m.proc.lastSyncNanos, m.proc.pendingSyncNanos(m.w.Now())))
 }
 
 // record adds a sample, and reports a violation if the member's health checks keep being wrong.
@@ -122,7 +131,7 @@ func (m *sampledMember) record(s *operator.Sample) {
 		m.w.log(m.Name, "sample", fmt.Sprintf("round %d: %s", s.Round, detail))
 	}
 	for i, wrong := range healthErrors {
-		if !wrong.matches(s) || !m.isActiveVoter() {
+		if !wrong.matches(m.machine, s) || !m.isActiveVoter() {
 			m.misreports[i] = 0
 			continue
 		}

@@ -106,6 +106,7 @@ func TestCoreReportsOnlyLastingProblems(t *testing.T) {
 	for name, tc := range map[string]struct {
 		samples string // one per second, and repeated; "-" is no sample
 		outside bool
+		disk    func(*process)
 		want    string
 	}{
 		"recovers late":          {samples: strings.Repeat("x", 50) + "...."},
@@ -122,6 +123,8 @@ func TestCoreReportsOnlyLastingProblems(t *testing.T) {
 		"outsider claims health": {samples: "..........rrrrr", outside: true, want: "/health succeeded"},
 		"readiness lags":         {samples: "rrrrxuuuu...."},
 		"never ready":            {samples: "u", want: "/health failed"},
+		"unready with slow disk": {samples: "u", disk: func(p *process) { p.lastSyncNanos = int64(2 * time.Second) }},
+		"unready with hung disk": {samples: "u", disk: func(p *process) { p.durable.pending = []pendingEntry{{}} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := testCore(t, fault.Fault{Action: fault.Pause, Target: machineNumber(1)}).w
@@ -131,6 +134,9 @@ func TestCoreReportsOnlyLastingProblems(t *testing.T) {
 			tested := c.sampled[1]
 			if tc.outside {
 				tested = c.sampled[0]
+			}
+			if tc.disk != nil {
+				tc.disk(tested.proc)
 			}
 			for round := 0; c.isActive(); round++ {
 				for _, m := range c.sampled {

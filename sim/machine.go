@@ -61,6 +61,7 @@ type process struct {
 	reads          map[string]arrival // the linearizable reads that have not been served; never iterated
 	unsynced       uint64             // index of the first entry that the process has not synced, or 0 before it stores any
 	syncedAt       int64              // when the last sync of the log ended
+	lastSyncNanos  int64              // how long that sync took
 	term           uint64             // last reported Raft term
 	last           logEntry           // last applied entry
 	logFailure     string             // describes the failed log write or sync, if any

@@ -86,13 +86,21 @@ const slowSync = 200 * time.Millisecond
 // timeSync is called when a sync ends, and records it if it was a leader's slow sync. The cause may also be a pause or a
 // slow CPU, which the leader cannot distinguish from a slow disk.
 func (p *process) timeSync(now int64) {
+	took := p.pendingSyncNanos(now)
 	pending := p.durable.pending
-	if len(pending) > 0 && len(p.led) > 0 && pending[len(pending)-1].term == p.led[len(p.led)-1].term {
-		if began := max(pending[0].storedAt, p.syncedAt); now-began >= int64(slowSync) {
-			p.m.w.slowSyncs = append(p.m.w.slowSyncs, jepsen.Stall{From: began, To: now})
-		}
+	if took >= int64(slowSync) && len(p.led) > 0 && pending[len(pending)-1].term == p.led[len(p.led)-1].term {
+		p.m.w.slowSyncs = append(p.m.w.slowSyncs, jepsen.Stall{From: now - took, To: now})
 	}
 	p.syncedAt = now
+	p.lastSyncNanos = took
+}
+
+// pendingSyncNanos returns how long the current sync of the log has taken so far, or 0 if there is none.
+func (p *process) pendingSyncNanos(now int64) int64 {
+	if len(p.durable.pending) == 0 {
+		return 0
+	}
+	return now - max(p.durable.pending[0].storedAt, p.syncedAt)
 }
 
 // syncedHolders returns the bit mask of the machines that may have synced an entry. A process that has exited may have
