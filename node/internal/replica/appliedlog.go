@@ -25,6 +25,7 @@ type AppliedLog struct {
 	stores *stores
 	// obsolete is the index up to which the log may hold entries that were never committed.
 	obsolete kernel.LogIndex
+	err      error // why obsolete is unknown
 }
 
 // AppliedLog returns the entries that have been applied so far, in O(1).
@@ -37,7 +38,7 @@ func (r *Replica) AppliedLog() *AppliedLog {
 	// raft applies a snapshot from the leader before it deletes the log that conflicts with it.
 	snapshot, err := r.stores.snapshotEndUpTo(uint64(l.Last.Index))
 	if err != nil {
-		l.obsolete = l.Last.Index // any entry may conflict
+		l.err = fmt.Errorf("find the entries that a snapshot has replaced: %w", err)
 		return l
 	}
 	var entry raft.Log
@@ -48,8 +49,11 @@ func (r *Replica) AppliedLog() *AppliedLog {
 }
 
 // Entry returns the data of an entry, which is empty for Raft's own entries. The caller must not modify it. The error wraps
-// ErrEntryUnavailable.
+// ErrEntryUnavailable, unless the snapshots could not be listed, in which case a new AppliedLog may succeed.
 func (l *AppliedLog) Entry(index kernel.LogIndex) ([]byte, error) {
+	if l.err != nil {
+		return nil, l.err
+	}
 	var entry raft.Log
 	err := raft.ErrLogNotFound
 	if l.obsolete < index && index <= l.Last.Index {

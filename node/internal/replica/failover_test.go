@@ -317,7 +317,7 @@ func TestInterruptedBootstrapIsDetected(t *testing.T) {
 	require.NoError(t, st.log.Close())
 }
 
-func TestFailedListingOfSnapshotsDoesNotMakeMemberNew(t *testing.T) {
+func TestFailedListingOfSnapshotsIsNotTreatedAsEmpty(t *testing.T) {
 	cfg := &Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})}
 	open := func() *stores {
 		st, err := openStores(cfg, newState(nil, watch.Limits{}), wal.Options{Fatal: func(err error) { t.Error(err) }})
@@ -336,6 +336,14 @@ func TestFailedListingOfSnapshotsDoesNotMakeMemberNew(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir, nil, 0o600)) // a file cannot be listed
 	require.False(t, st.bootstrapInterrupted())
 	require.False(t, st.hasOnlyInitialState())
+	_, err := snapshotStore{stores: st}.List()
+	require.ErrorContains(t, err, "list snapshots")
+	st.state.kernel = st.takeLoaded()
+	r := &Replica{stores: st, state: st.state}
+	_, err = r.AppliedLog().Entry(1)
+	require.ErrorContains(t, err, "list snapshots")
+	require.NotErrorIs(t, err, ErrEntryUnavailable)
+	require.ErrorContains(t, logStore{Log: st.log, owner: r}.DeleteRange(1, 1), "list snapshots")
 	require.NoError(t, st.log.Close())
 }
 

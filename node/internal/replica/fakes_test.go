@@ -35,8 +35,8 @@ type fakeOwner struct {
 	conflict, failure  error
 }
 
-func (o *fakeOwner) appliedSnapshotEnd() (index, term uint64) {
-	return o.snapshot.Index, o.snapshot.Term
+func (o *fakeOwner) appliedSnapshot() (snapshotEnd, error) {
+	return snapshotEnd{index: o.snapshot.Index, term: o.snapshot.Term}, nil
 }
 func (o *fakeOwner) appliedIndex() uint64   { return o.applied }
 func (o *fakeOwner) commitIndex() uint64    { return o.committed }

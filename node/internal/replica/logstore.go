@@ -39,7 +39,7 @@ type logStore struct {
 // logOwner is the member that a logStore belongs to.
 type logOwner interface {
 	fatalHandler
-	appliedSnapshotEnd() (index, term uint64)
+	appliedSnapshot() (snapshotEnd, error)
 	appliedIndex() uint64
 	commitIndex() uint64
 	// beforeAppend is called with the size of the entries that are about to be stored. It may wait for disk space.
@@ -69,8 +69,8 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	}
 	err := s.Log.GetLog(index, e)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
-		if end, term := s.owner.appliedSnapshotEnd(); end == index {
-			*e = raft.Log{Index: index, Term: term, Type: raftrpc.TermOnly}
+		if end, err := s.owner.appliedSnapshot(); err == nil && end.index == index {
+			*e = raft.Log{Index: index, Term: end.term, Type: raftrpc.TermOnly}
 			return nil
 		}
 	}
@@ -179,7 +179,11 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	if err != nil {
 		return err
 	}
-	snapshotEnd, _ := s.owner.appliedSnapshotEnd()
+	snapshot, err := s.owner.appliedSnapshot()
+	if err != nil {
+		return err
+	}
+	snapshotEnd := snapshot.index
 	committed := max(storedCommit, s.owner.commitIndex())
 
 	// An entry is needed if it is committed and the snapshot does not cover it.

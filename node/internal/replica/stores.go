@@ -170,7 +170,7 @@ func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read last log index: %w", err)
 	}
-	end, err := st.snapshotEndUpTo(st.state.appliedIndex.Load())
+	end, err := st.appliedSnapshot()
 	if err != nil {
 		return false, err
 	}
@@ -258,10 +258,15 @@ func (st *stores) hasOnlyInitialState() bool {
 	return err == nil && newest.index <= uint64(kernel.RestoredIndex)
 }
 
-// appliedSnapshotEnd returns the last index and term of the newest snapshot that has been applied, or zeros if none is
-// known. All entries up to that index are committed. It skips a snapshot that is being installed, or failed to load.
+// appliedSnapshot returns the end of the newest snapshot that has been applied, or zeros if there is none. All entries up
+// to that index are committed. It skips a snapshot that is being installed, or failed to load.
+func (st *stores) appliedSnapshot() (snapshotEnd, error) {
+	return st.snapshotEndUpTo(st.state.appliedIndex.Load())
+}
+
+// appliedSnapshotEnd is like appliedSnapshot, for callers that need only a lower bound. It returns zeros after an error.
 func (st *stores) appliedSnapshotEnd() (index, term uint64) {
-	end, _ := st.snapshotEndUpTo(st.state.appliedIndex.Load()) // zero is a safe lower bound
+	end, _ := st.appliedSnapshot()
 	return end.index, end.term
 }
 
