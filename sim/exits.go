@@ -37,10 +37,12 @@ var (
 	unverifiedErrors = excuseOf(node.ErrUnverified)
 	// foreignErrors is for a process of another cluster, whose peers may report that it has lost its log.
 	foreignErrors = excuseOf(node.ErrBootstrapped, node.ErrUnverified)
-	// connectionErrors are the ways in which a node fails to reach a peer. The last is its rejection of the gossip from a
-	// member that it could not query.
-	connectionErrors = excuse{"transport: dial ", "no response from ", "no valid response from ",
-		"specify the peer address of a running member", "this server is not configured to join that cluster"}
+	// connectionErrors are the ways in which a node fails to reach a peer.
+	connectionErrors = excuse{
+		"transport: dial ", "no response from ", "no valid response from ", // a query has failed
+		"specify the peer address of a running member",       // gossip has failed
+		"this server is not configured to join that cluster", // cluster.ErrNotJoined: gossip works, but the query has failed
+	}
 	// outsiderErrors is for a node whose flags or data are wrong on purpose.
 	outsiderErrors = slices.Concat(unexpectedMemberErrors, excuseOf(node.ErrSelfRemoved, node.ErrOtherMember))
 )
