@@ -248,8 +248,7 @@ func (r *Replica) offersState() bool {
 }
 
 func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
-
-func (r *Replica) appliedSnapshot() (snapshotEnd, error) { return r.stores.appliedSnapshot() }
+func (r *Replica) appliedSnapshot() (snapshotEnd, error)    { return r.stores.appliedSnapshot() }
 func (r *Replica) appliedIndex() uint64                     { return r.state.appliedIndex.Load() }
 func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
 func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
