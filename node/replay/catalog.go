@@ -91,25 +91,21 @@ func (c Catalog) Find(name string) *Lineage {
 	return nil
 }
 
-// Select returns the lineage with the given name. If name is empty, it returns the only lineage, or else the only one that
-// spans the target. It never prefers the newest, which may be an empty cluster that was started by accident. The error
-// wraps ErrEmpty or ErrSeveralLineages.
-func (c Catalog) Select(name string, target Target) (*Lineage, error) {
+// Select returns the lineage with the given name, or the only lineage if name is empty. It never chooses among several,
+// because any of them may come from a drill, or from an empty cluster that was started by accident. The error wraps ErrEmpty
+// or ErrSeveralLineages.
+func (c Catalog) Select(name string) (*Lineage, error) {
 	if len(c) == 0 {
 		return nil, ErrEmpty
 	}
 	var names []string
-	var matches []*Lineage
 	for _, l := range c {
-		names = append(names, l.Name)
-		if l.Name == name || name == "" && (len(c) == 1 || l.spans(target)) {
-			matches = append(matches, l)
+		if l.Name == name || name == "" && len(c) == 1 {
+			return l, nil
 		}
+		names = append(names, l.Name)
 	}
-	switch {
-	case len(matches) == 1:
-		return matches[0], nil
-	case name != "":
+	if name != "" {
 		return nil, fmt.Errorf("%w for lineage %.64q; the location has %s", ErrEmpty, name, strings.Join(names, ", "))
 	}
 	return nil, fmt.Errorf("%w: %s", ErrSeveralLineages, strings.Join(names, ", "))
@@ -182,15 +178,6 @@ func (l *Lineage) Ranges() (ranges []Range) {
 		}
 	}
 	return ranges
-}
-
-// spans reports whether a target is in a range or in a gap. A gap counts, so that a missing file cannot make
-// [Catalog.Select] choose another cluster's data.
-func (l *Lineage) spans(target Target) bool {
-	points := l.outline()
-	hasEarlier := slices.ContainsFunc(points, func(p Point) bool { return target.compare(p) >= 0 })
-	hasLater := slices.ContainsFunc(points, func(p Point) bool { return target.compare(p) <= 0 })
-	return hasEarlier && hasLater
 }
 
 // outline returns the bounds of the ranges and the ends of the log files, in log order. It omits the snapshots within a

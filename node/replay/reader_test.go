@@ -256,14 +256,12 @@ func TestLineageIsNeverGuessed(t *testing.T) {
 	old.write("log-03000000/notes.log", nil)
 	_, catalog := old.list()
 	require.Len(t, catalog, 2)
-	for _, target := range []Target{{}, {Revision: 2}, {Time: second(35)}, {Time: second(60)}} {
-		_, err := catalog.Select("", target)
-		assert.ErrorIs(t, err, ErrSeveralLineages, "%v", target)
-	}
-	selected, err := catalog.Select("", Target{Time: second(15)})
+	_, err := catalog.Select("")
+	assert.ErrorIs(t, err, ErrSeveralLineages)
+	selected, err := catalog.Select("01000000")
 	require.NoError(t, err)
 	assert.Equal(t, "01000000", selected.Name)
-	_, err = catalog.Select("03000000", Target{})
+	_, err = catalog.Select("03000000")
 	assert.ErrorIs(t, err, ErrEmpty)
 }
 

@@ -72,7 +72,7 @@ func historyFromBackup(ctx context.Context, cmd *cli.Command) error {
 		start.Revision = max(start.Revision, after)
 	}
 	var outputErr error
-	readErr := h.from.read(ctx, start, func(r *replay.Reader) error {
+	readErr := h.from.read(ctx, func(r *replay.Reader) error {
 		return r.Changes(ctx, start, func(step replay.Step) bool {
 			h.add(step)
 			if h.limit == math.MaxInt64 {
@@ -255,9 +255,6 @@ func (h *backupHistory) print() error {
 // warnings explains which of the changes after start may be missing from the output.
 func (h *backupHistory) warnings(start replay.Target) (warnings []string) {
 	add := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
-	if len(h.from.catalog) > 1 && !h.cmd.IsSet("lineage") {
-		add("only lineage %s was searched; to search another, specify --lineage", h.from.lineage.Name)
-	}
 	first := h.read.First
 	beginsLater := first.Time.After(start.Time)
 	if start.Time.IsZero() {

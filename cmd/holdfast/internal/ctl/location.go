@@ -36,7 +36,7 @@ func locationFlags() []cli.Flag {
 			TakesFile: true,
 			Local:     true,
 		},
-		&cli.StringFlag{Name: "lineage", Usage: "with --from, the `LINEAGE` to read if the location has several", Local: true},
+		&cli.StringFlag{Name: "lineage", Usage: "with --from, the `LINEAGE` to read; required if the location has several", Local: true},
 	}
 }
 
@@ -101,10 +101,10 @@ func (l *backupLocation) commandLine(name string) *commandLine {
 	return line
 }
 
-// read selects the lineage for a target, and calls do with its reader. It shows the progress, and reports the files that
+// read selects the lineage, and calls do with its reader. It shows the progress, and reports the files that
 // were skipped.
-func (l *backupLocation) read(ctx context.Context, target replay.Target, do func(*replay.Reader) error) (err error) {
-	if l.lineage, err = l.catalog.Select(l.cmd.String("lineage"), target); err != nil {
+func (l *backupLocation) read(ctx context.Context, do func(*replay.Reader) error) (err error) {
+	if l.lineage, err = l.catalog.Select(l.cmd.String("lineage")); err != nil {
 		return l.explain(err)
 	}
 	// Collect garbage as a member does, so that a replay fits on a member's machine.

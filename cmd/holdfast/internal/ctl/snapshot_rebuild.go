@@ -58,7 +58,7 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 	defer file.discard()
 
 	var result *replay.Result
-	err = from.read(ctx, target, func(r *replay.Reader) (err error) {
+	err = from.read(ctx, func(r *replay.Reader) (err error) {
 		result, err = r.Rebuild(ctx, target)
 		return err
 	})
