@@ -29,6 +29,9 @@ const (
 	// LabelSnapshotLevel holds the highest feature level of a saved snapshot. A member cannot track that itself: an
 	// upgrade restarts it, and another member may save the snapshot.
 	LabelSnapshotLevel = "snapshot-feature-level"
+	// LabelPrefixBackupStopped is followed by the hash of a snapshot location that was found to be ahead of the cluster. The
+	// value is the lineage that must no longer use that location.
+	LabelPrefixBackupStopped = "backup-stopped-"
 )
 
 // SetLabel sets a label, or removes it if Value is empty. Name must not be empty; both are at most MaxNameBytes. The

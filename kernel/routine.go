@@ -2,8 +2,8 @@ package kernel
 
 import "holdfast/kernel/internal/wire"
 
-// IsRoutineEntry reports whether an encoded entry changes only keys, leases, logins, cluster time and the labels that track
-// the backups. It neither validates nor copies the commands, and returns false if it cannot find them.
+// IsRoutineEntry reports whether an encoded entry changes only keys, leases, logins, cluster time and the labels that record
+// successful backups. It neither validates nor copies the commands, and returns false if it cannot find them.
 //
 // A follower applies a committed routine entry before it has synced it, so a crash can take its state back to before that
 // entry. Everything that a member uses without a leader, or saves outside the log, must therefore be left out: users and

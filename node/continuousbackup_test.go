@@ -3,14 +3,18 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/bubble"
@@ -36,6 +40,7 @@ type backedUpCluster struct {
 	dir string
 
 	fails, hangs, corrupts, losesResponses, listsLogSlowly atomic.Bool
+	failsToList, deniesReads                               atomic.Bool
 	listings                                               atomic.Int64
 }
 
@@ -59,8 +64,18 @@ func (s faultyStorage) Create(ctx context.Context, name string, write func(io.Wr
 	return err
 }
 
+func (s faultyStorage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	if s.faults.deniesReads.Load() {
+		return nil, os.ErrPermission
+	}
+	return s.Storage.Open(ctx, name)
+}
+
 func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
 	s.faults.listings.Add(1)
+	if s.faults.failsToList.Load() {
+		return func(yield func(backup.File, error) bool) { yield(backup.File{}, errors.New("injected failure")) }
+	}
 	if dir != "" && s.faults.listsLogSlowly.Load() {
 		time.Sleep(time.Minute)
 	}
@@ -68,7 +83,14 @@ func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive b
 }
 
 func startBackedUp(t *testing.T, members int, interval time.Duration) *backedUpCluster {
-	c := &backedUpCluster{Cluster: clustertest.New(t, clustertest.Config{Members: members}), t: t, dir: t.TempDir()}
+	c := newBackedUp(t, members, interval, t.TempDir())
+	c.Start()
+	time.Sleep(2*logInterval + time.Millisecond) // between two ticks of the schedule
+	return c
+}
+
+func newBackedUp(t *testing.T, members int, interval time.Duration, dir string) *backedUpCluster {
+	c := &backedUpCluster{Cluster: clustertest.New(t, clustertest.Config{Members: members}), t: t, dir: dir}
 	for _, n := range c.Nodes {
 		n.Config.Replica.SnapshotBytes = 64 << 10
 		n.Config.Replica.TrailingBytes = 32 << 10
@@ -88,8 +110,6 @@ func startBackedUp(t *testing.T, members int, interval time.Duration) *backedUpC
 			},
 		}
 	}
-	c.Start()
-	time.Sleep(2*logInterval + time.Millisecond) // between two ticks of the schedule
 	return c
 }
 
@@ -295,17 +315,227 @@ func TestBackupRepairsDamagedAndDeletedFiles(t *testing.T) {
 	})
 }
 
-func TestFileAheadOfClusterIsReportedAndIgnored(t *testing.T) {
+// clone copies the disks of all members to a stopped cluster on another network, which has the same location.
+func (c *backedUpCluster) clone(interval time.Duration) *backedUpCluster {
+	clone := newBackedUp(c.t, len(c.Nodes), interval, c.dir)
+	synctest.Wait() // the members must not write during the copy
+	for i, n := range c.Nodes {
+		require.NoError(c.t, os.CopyFS(clone.Nodes[i].Config.DataDir, os.DirFS(n.Config.DataDir)))
+	}
+	return clone
+}
+
+// writeEntries adds at least count entries to the log, and returns the last revision once it has been uploaded.
+func (c *backedUpCluster) writeEntries(count int) int64 {
+	for range count {
+		c.write(1, 0)
+	}
+	return c.write(1, 2*logInterval)
+}
+
+func (c *backedUpCluster) restart(change func(*schedule.Config)) {
+	for _, n := range c.Nodes {
+		n.Stop()
+	}
+	for _, n := range c.Nodes {
+		change(&n.Config.Schedule)
+	}
+	c.Start()
+	time.Sleep(10 * time.Second)
+}
+
+func (c *backedUpCluster) takeSnapshot() string {
+	saved, err := c.Leader().Member().SaveSnapshot(c.t.Context(), false /* beforeRestore */)
+	require.NoError(c.t, err)
+	return saved.File
+}
+
+// restore restores a snapshot into the running cluster.
+func (c *backedUpCluster) restore(path string) {
+	file, err := os.Open(path)
+	require.NoError(c.t, err)
+	defer file.Close()
+	restore, err := c.Leader().Member().BeginRestore(node.Embedder())
+	require.NoError(c.t, err)
+	defer restore.Close()
+	require.NoError(c.t, restore.Run(c.t.Context(), file))
+}
+
+// requireRunning checks that no member has stopped the backup, and that a new write becomes recoverable.
+func (c *backedUpCluster) requireRunning() {
+	c.t.Helper()
+	c.requireBackup(c.write(1, 2*logInterval), 0)
+	for _, n := range c.Nodes {
+		require.False(c.t, n.Stats().BackupStopped)
+	}
+}
+
+func TestCloneStopsUsingLocationOfOriginal(t *testing.T) {
+	for name, row := range map[string]struct {
+		members     int
+		logInterval time.Duration
+	}{
+		"three members":  {members: 3, logInterval: logInterval},
+		"only snapshots": {members: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				original := startBackedUp(t, row.members, time.Hour)
+				clone := original.clone(time.Hour)
+				original.writeEntries(50)
+				if row.logInterval == 0 {
+					original.takeSnapshot()
+					time.Sleep(logInterval)
+					require.NoError(t, os.RemoveAll(original.files("log-*")[0]))
+					original.fails.Store(true)
+				}
+				allFiles := func() []string { return append(original.files("*"), original.files("*/*")...) }
+				files := allFiles()
+
+				clone.restart(func(s *schedule.Config) { s.LogInterval = row.logInterval })
+				clone.writeEntries(100) // the location is no longer ahead
+				clone.restore(original.files("*.snap")[0])
+				clone.restart(func(s *schedule.Config) {
+					s.Location += "/"
+					s.Interval = time.Second
+				})
+				for _, n := range clone.Nodes {
+					_, err := n.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
+					assert.ErrorIs(t, err, node.ErrLocationAhead)
+					assert.True(t, n.Stats().BackupStopped)
+					require.Len(t, n.Warnings(), 1)
+					assert.Regexp(t, "has stopped: .* new --snapshot-location", n.Warnings()[0])
+				}
+				require.Equal(t, files, allFiles())
+				original.fails.Store(false)
+				original.requireRunning()
+
+				clone.dir = t.TempDir()
+				clone.restart(func(s *schedule.Config) {
+					s.Dir = clone.dir
+					s.Interval = time.Hour
+					s.LogInterval = logInterval
+				})
+				clone.requireRunning()
+				assert.Empty(t, clone.warnings())
+			})
+		})
+	}
+}
+
+func TestCloneThatCannotReadLocationChangesNothing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		original := startBackedUp(t, 1, time.Hour)
+		clone := original.clone(time.Second)
+		original.writeEntries(50)
+		original.fails.Store(true)
+		incomplete := fmt.Sprintf(".holdfast-log-%x.tmp", original.Leader().Member().ID())
+		require.NoError(t, os.WriteFile(filepath.Join(original.dir, incomplete), nil, 0o600))
+		files := original.files("*")
+
+		clone.failsToList.Store(true)
+		clone.restart(func(*schedule.Config) {})
+		clone.deniesReads.Store(true)
+		clone.failsToList.Store(false)
+		time.Sleep(logInterval)
+		assert.True(t, clone.Leader().Stats().BackupStopped)
+		assert.Equal(t, files, original.files("*"))
+	})
+}
+
+func TestRecoveredCloneBacksUpItsOwnLineage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		original := startBackedUp(t, 1, time.Hour)
+		clone := original.clone(time.Hour)
+		original.writeEntries(50)
+		clone.restart(func(*schedule.Config) {})
+		require.True(t, clone.Leader().Stats().BackupStopped)
+
+		clone.Nodes[0].Config.ForceNewCluster = true
+		clone.Nodes[0].Config.PeerURLs = []string{"http://staging:2380"}
+		clone.restart(func(*schedule.Config) {})
+		clone.requireRunning()
+	})
+}
+
+func TestDamagedFilesAheadOfClusterDoNotStopBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startBackedUp(t, 1, time.Minute)
-		ahead := filepath.Join(c.files("log-*")[0], "000000000002-000000009000-r1-20000101T000000.000Z.log")
-		require.NoError(t, os.WriteFile(ahead, nil, 0o600))
+		first := c.files("*.snap")[0]
+		snapshot, _ := replay.ParseSnapshot(filepath.Base(first))
+		snapshot.Index = 9000
+		misnamed := filepath.Join(c.dir, snapshot.Name())
+		require.NoError(t, os.Link(first, misnamed))
+		snapshot.Index++
+		empty := []string{
+			filepath.Join(c.dir, snapshot.Name()),
+			filepath.Join(c.files("log-*")[0], "000000000002-000000009000-r1-20000101T000000.000Z.log"),
+		}
+		for _, path := range empty {
+			require.NoError(t, os.WriteFile(path, nil, 0o600))
+		}
 		time.Sleep(time.Minute)
 		revision := c.write(1, logInterval)
-		assert.Contains(t, c.warnings(), "reaches log index 9000, which is ahead of this cluster")
-		require.NoError(t, os.Remove(ahead))
+		for _, path := range append(empty, misnamed) {
+			require.NoError(t, os.Remove(path))
+		}
 		c.requireBackup(revision, 0)
 	})
+}
+
+func TestOwnFilesDoNotStopBackup(t *testing.T) {
+	for name, disturb := range map[string]func(*backedUpCluster){
+		"slow listing": func(c *backedUpCluster) {
+			c.listsLogSlowly.Store(true)
+			var snapshot sync.WaitGroup
+			leader := c.Leader().Member()
+			snapshot.Go(func() {
+				_, err := leader.SaveSnapshot(c.t.Context(), false /* beforeRestore */)
+				assert.NoError(c.t, err)
+			})
+			c.writeEntries(10)
+			c.listsLogSlowly.Store(false)
+			snapshot.Wait()
+		},
+		"deposed leader that lists its successor's files": func(c *backedUpCluster) {
+			c.listsLogSlowly.Store(true)
+			c.losesResponses.Store(true)
+			c.write(1, 3*logInterval)
+			c.listsLogSlowly.Store(false)
+			c.Isolate(c.Leader())
+			time.Sleep(10 * time.Second)
+			c.writeEntries(10)
+			time.Sleep(2 * time.Minute)
+			c.Network.HealAll()
+			time.Sleep(10 * time.Second)
+		},
+		"late upload": func(c *backedUpCluster) {
+			c.writeEntries(10)
+			last := slices.Max(c.files("log-*/*"))
+			require.NoError(c.t, os.Rename(last, last+".late"))
+			c.restart(func(*schedule.Config) {})
+			require.NoError(c.t, os.Rename(last+".late", last))
+		},
+		"failed listing": func(c *backedUpCluster) {
+			c.failsToList.Store(true)
+			c.takeSnapshot()
+			c.failsToList.Store(false)
+		},
+		"online restore": func(c *backedUpCluster) {
+			c.writeEntries(10)
+			c.restore(c.files("*.snap")[0])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startBackedUp(t, 3, time.Hour)
+				disturb(c)
+				c.write(1, 0)
+				c.takeSnapshot()
+				c.requireRunning()
+			})
+		})
+	}
 }
 
 func TestHangingLocationBlocksNeitherWritesNorStop(t *testing.T) {

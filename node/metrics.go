@@ -55,6 +55,8 @@ type Stats struct {
 	// follower, and Recoverable stays zero until a new leader has caught up; see [holdfast/node/schedule.LogStatus].
 	LogLag      time.Duration
 	Recoverable time.Time
+	// BackupStopped is the result of [holdfast/node/schedule.Schedule.Stopped].
+	BackupStopped bool
 }
 
 // Stats returns the current counters. It may be called in any state.
@@ -74,6 +76,7 @@ func (n *Node) Stats() Stats {
 		if m.schedule != nil {
 			s.SnapshotInterval = n.cfg.Schedule.Interval
 			s.LogInterval = n.cfg.Schedule.LogInterval
+			s.BackupStopped = m.schedule.Stopped()
 			status, _ := m.schedule.LogStatus()
 			s.LogLag = status.Lag
 			if status.CaughtUp && len(status.Ranges) > 0 {

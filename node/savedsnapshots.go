@@ -30,6 +30,10 @@ var ErrNoSchedule = errors.New("this member has no snapshot location")
 // ErrNotSaved means that a snapshot could not be stored in the location for scheduled snapshots.
 var ErrNotSaved = schedule.ErrNotSaved
 
+// ErrLocationAhead means that the cluster no longer uses its location for scheduled snapshots, which has writes
+// that the cluster never had. Its text includes the remedy.
+var ErrLocationAhead = schedule.ErrLocationAhead
+
 // SavedSnapshot is a snapshot in the location for scheduled snapshots.
 type SavedSnapshot struct {
 	replica.SavedSnapshot
@@ -178,7 +182,7 @@ func (m *Member) mergeSnapshots(results []*replica.MemberListing) (saved []Saved
 }
 
 // SaveSnapshot saves a snapshot to this member's location for scheduled snapshots; see [schedule.Schedule.SaveNow]. It
-// checks no permissions. The error may wrap ErrNoSchedule, ErrNotSaved or ErrNoSpace.
+// checks no permissions. The error may wrap ErrNoSchedule, ErrNotSaved, ErrNoSpace or ErrLocationAhead.
 func (m *Member) SaveSnapshot(ctx context.Context, beforeRestore bool) (SavedSnapshot, error) {
 	if m.schedule == nil {
 		return SavedSnapshot{}, ErrNoSchedule

@@ -172,6 +172,15 @@ groups:
           summary: The continuous backup of {{ $labels.job }} is behind, so recent writes cannot be recovered.
           runbook: docs/guides/troubleshooting.md#holdfastbackuplagging
 
+      - alert: HoldfastBackupStopped
+        expr: max by (job, namespace) (holdfast_snapshot_stopped) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of {{ $labels.job }} has stopped, because its location has writes that the cluster never had. Set a new snapshot-location.
+          runbook: docs/guides/troubleshooting.md#holdfastbackupstopped
+
       # Nodes
 
       - alert: HoldfastCertificateExpiring

@@ -264,6 +264,22 @@ tests:
               runbook: docs/guides/troubleshooting.md#holdfastbackuplagging
       - {eval_time: 20m, alertname: HoldfastBackupLagging}
 
+  - name: a clone stops its backup, and its members get a new location in turn
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_snapshot_stopped{job="holdfast", instance="n1"}', values: 0 1 1 0 0}
+      - {series: 'holdfast_snapshot_stopped{job="holdfast", instance="n2"}', values: 0 1 1 1 0}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: HoldfastBackupStopped}
+      - eval_time: 3m
+        alertname: HoldfastBackupStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast}
+            exp_annotations:
+              summary: The backup of holdfast has stopped, because its location has writes that the cluster never had. Set a new snapshot-location.
+              runbook: docs/guides/troubleshooting.md#holdfastbackupstopped
+      - {eval_time: 4m, alertname: HoldfastBackupStopped}
+
   - name: certificates expire in 2, 20 and 30 days, and are then renewed
     interval: 1m
     input_series:

@@ -107,7 +107,7 @@ func olderLogFiles(l *replay.Lineage) []file {
 // prune deletes the snapshots beyond the retention count, and then the log files that no remaining snapshot needs. It ignores
 // snapshots that follow newest, which may not have been verified yet.
 func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest replay.Snapshot) error {
-	found, err := replay.ListLineage(ctx, storage, s.lineage())
+	found, err := s.listOwn(ctx, storage)
 	if err != nil {
 		return err
 	}
@@ -211,11 +211,11 @@ type goal func(freed, existing int64) bool
 // evict applies deleteOldest to a directory, and reports whether it deleted any file. The caller must hold the lock, so
 // that the newest snapshot has been verified.
 func (s *Schedule) evict(ctx context.Context, purpose string, candidates func(*replay.Lineage) []file, enough goal) (deleted bool) {
-	if s.cfg.Dir == "" {
+	if s.cfg.Dir == "" || s.Stopped() {
 		return false
 	}
 	err := s.withStorage(ctx, func(storage backup.Storage) error {
-		found, err := replay.ListLineage(ctx, storage, s.lineage())
+		found, err := s.listOwn(ctx, storage)
 		if err != nil {
 			return err
 		}

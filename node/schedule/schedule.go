@@ -92,6 +92,9 @@ type Schedule struct {
 	evicted atomic.Pointer[time.Time]
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
 	evictedLog atomic.Uint64
+	// foundAhead is set once this process has found the location to be ahead of the cluster, and checked once it has found
+	// the opposite.
+	foundAhead, checked atomic.Bool
 
 	baseNotBefore time.Time // used only by saveBaseIfNeeded
 
@@ -163,8 +166,11 @@ func (s *Schedule) lastSuccess() success {
 }
 
 // Warnings returns warnings about overdue snapshots and uploads, failures to delete old files, and files that were deleted
-// early.
+// early. If the backup has stopped, that is the only warning.
 func (s *Schedule) Warnings() (warnings []string) {
+	if s.Stopped() {
+		return []string{s.stopWarning()}
+	}
 	saveErr := s.saveErr.Load()
 	if reason := s.overdueReason(saveErr != nil); reason != "" {
 		warnings = append(warnings, "scheduled snapshots are overdue: "+reason)
@@ -217,6 +223,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			s.recordStop(ctx)
 			s.onTick(ctx)
 			s.saveBaseIfNeeded(ctx)
 		case <-s.replica.Disk().Short():
@@ -247,7 +254,7 @@ func (s *Schedule) saveBaseIfNeeded(ctx context.Context) {
 	pause := maxRetryPause
 	if _, err := s.save(attempt, s.replica.Status().Applied, replay.ExtraBase); err == nil {
 		pause = basePause
-	} else if ctx.Err() == nil {
+	} else if ctx.Err() == nil && !s.Stopped() {
 		s.baseErr.Store(&err)
 		s.cfg.Log.WarnRecurring("the snapshot that resumes the backup in "+s.cfg.Location+" failed and will be retried", err)
 	}
@@ -268,12 +275,7 @@ func (s *Schedule) recordLevel(ctx context.Context, level int) {
 	if level <= s.savedLevel() {
 		return
 	}
-	label := &kernel.SetLabel{Name: kernel.LabelSnapshotLevel, Value: strconv.Itoa(level)}
-	result, err := s.replica.Propose(ctx, replica.Internal(), label)
-	if err == nil && result.Err != nil {
-		err = result.Err
-	}
-	if err != nil {
+	if err := setLabel(ctx, s.replica, kernel.LabelSnapshotLevel, strconv.Itoa(level)); err != nil {
 		s.cfg.Log.InfoRecurring("cannot record the feature level of a snapshot", err)
 	}
 }
@@ -291,7 +293,12 @@ func (s *Schedule) onTick(ctx context.Context) {
 		s.pruneErr.Store(nil)
 		return
 	}
-	if time.Now().Before(s.notBefore) || time.Since(last.at) < s.interval() {
+	if s.Stopped() || time.Now().Before(s.notBefore) {
+		return
+	}
+	// Without an uploader to list the location, a clone could overtake it before a snapshot is due.
+	needsCheck := s.cfg.LogInterval == 0 && !s.checked.Load()
+	if !needsCheck && time.Since(last.at) < s.interval() {
 		return
 	}
 
@@ -300,8 +307,8 @@ func (s *Schedule) onTick(ctx context.Context) {
 		s.saveErr.Store(nil)
 		return
 	}
-	if ctx.Err() != nil {
-		return // the member is stopping
+	if ctx.Err() != nil || s.Stopped() {
+		return // there will be no retry
 	}
 	s.saveErr.Store(&err)
 	s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
@@ -316,7 +323,7 @@ func (s *Schedule) postpone(d time.Duration) {
 }
 
 // saveIfDue saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
-// predecessor's last success.
+// predecessor's last success. Otherwise, it only calls checkOnce.
 func (s *Schedule) saveIfDue(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -325,7 +332,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 		return err
 	}
 	if time.Since(s.lastSuccess().at) < s.interval() {
-		return nil
+		return s.checkOnce(ctx)
 	}
 
 	began := time.Now()
@@ -398,6 +405,10 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 		return saved, err
 	}
 	defer s.unlock()
+	found, err := s.checkLocation(ctx)
+	if err != nil {
+		return saved, err
+	}
 	status := s.replica.Status()
 	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", status.ID))
 	if err != nil {
@@ -422,11 +433,11 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 	name := saved.Name()
 	defer s.uploader.refresh() // also after an error, because the uploader may have listed a file that is removed again
 	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
-	if err := s.create(ctx, storage, saved, write); err != nil {
+	if err := s.create(ctx, storage, found, saved, write); err != nil {
 		return saved, err
 	}
-	if saved.Bytes, err = verify(ctx, storage, name); err != nil {
-		return saved, errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
+	if saved.Bytes, err = verify(ctx, storage, saved); err != nil {
+		return saved, errors.Join(err, storage.Remove(ctx, name))
 	}
 	s.baseErr.Store(nil)
 	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, saved.Revision, s.cfg.Location)
@@ -450,16 +461,14 @@ func (s *Schedule) fitsExtraSnapshot(kind replay.Kind) error {
 	return disk.Fits(s.cfg.Dir, s.extraSnapshotBytes())
 }
 
-// create writes a snapshot. The error wraps replica.ErrNoSpace if a directory has too little disk space, even after evictFor.
-func (s *Schedule) create(ctx context.Context, storage backup.Storage, snapshot replay.Snapshot, write func(io.Writer) error) error {
+// create adds a snapshot to the files that were found. The error wraps replica.ErrNoSpace if a directory has too little disk
+// space, even after evictFor.
+func (s *Schedule) create(
+	ctx context.Context, storage backup.Storage, found *replay.Lineage, snapshot replay.Snapshot, write func(io.Writer) error,
+) error {
 	name := snapshot.Name()
 	if s.cfg.Dir == "" {
 		return storage.Create(ctx, name, write)
-	}
-	found, err := replay.ListLineage(ctx, storage, s.lineage())
-	if err != nil {
-		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err) // which must not prevent a new one
-		found = &replay.Lineage{}
 	}
 	earlier := snapshotFiles(found.Snapshots)
 	if s.retention() >= health.RetainAll && len(earlier) > 0 {
@@ -469,7 +478,7 @@ func (s *Schedule) create(ctx context.Context, storage backup.Storage, snapshot 
 			return err
 		}
 	}
-	err = s.createInDir(ctx, storage, name, write, totalBytes(earlier))
+	err := s.createInDir(ctx, storage, name, write, totalBytes(earlier))
 	if errors.Is(err, replica.ErrNoSpace) && s.evictFor(ctx, snapshot.Kind, write) {
 		err = s.createInDir(ctx, storage, name, write, 0 /* evictFor has accounted for the earlier snapshots */)
 	}
@@ -494,14 +503,20 @@ func noSpaceError(err error) error {
 }
 
 // verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes.
-func verify(ctx context.Context, storage backup.Storage, name string) (int64, error) {
-	f, err := storage.Open(ctx, name)
+func verify(ctx context.Context, storage backup.Storage, snapshot replay.Snapshot) (int64, error) {
+	f, err := storage.Open(ctx, snapshot.Name())
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("verify %s: %w", snapshot.Name(), err)
 	}
 	counter := &io.LimitedReader{R: f, N: math.MaxInt64}
-	_, _, err = archive.Verify(counter)
-	return math.MaxInt64 - counter.N, errors.Join(err, f.Close())
+	meta, _, err := archive.Verify(counter)
+	if err == nil && meta.Index != snapshot.Index {
+		err = fmt.Errorf("%w: it holds log index %d", replay.ErrDamaged, meta.Index)
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return 0, fmt.Errorf("verify %s: %w", snapshot.Name(), err)
+	}
+	return math.MaxInt64 - counter.N, nil
 }
 
 func (s *Schedule) lineage() string { return replay.LineageName(s.replica.Identity().Lineage) }

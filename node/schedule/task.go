@@ -33,13 +33,17 @@ func (t Task) LastSuccess(r *replica.Replica) (at time.Time, inLineage bool) {
 // [replica.Replica.Propose].
 func (t Task) RecordSuccess(ctx context.Context, r *replica.Replica, at time.Time) error {
 	value := at.UTC().Format(time.RFC3339Nano) + " " + r.Applied().Lineage.String()
-	label := &kernel.SetLabel{Member: 0, Name: string(t), Value: value}
-	result, err := r.Propose(ctx, replica.Internal(), label)
-	if err == nil && result.Err != nil {
-		err = result.Err
-	}
-	if err != nil {
+	if err := setLabel(ctx, r, string(t), value); err != nil {
 		return fmt.Errorf("record %s: %w", t, err)
 	}
 	return nil
+}
+
+// setLabel sets a cluster label.
+func setLabel(ctx context.Context, r *replica.Replica, name, value string) error {
+	result, err := r.Propose(ctx, replica.Internal(), &kernel.SetLabel{Name: name, Value: value})
+	if err == nil && result.Err != nil {
+		return result.Err
+	}
+	return err
 }

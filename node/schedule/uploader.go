@@ -62,18 +62,17 @@ type uploader struct {
 	// changes counts the calls of invalidate, and listed is its value before the last listing.
 	changes, listed uint64
 	ranges          []replay.Range
-	completeAt      time.Time       // the time from which the lag is measured, or zero on a follower
-	caughtUp        bool            // see LogStatus.CaughtUp
-	baselessEnd     replay.Point    // see LogStatus.End
-	foreignEnd      kernel.LogIndex // the end of the location, if that is ahead of the cluster
-	err             error           // the result of the last attempt
+	completeAt      time.Time    // the time from which the lag is measured, or zero on a follower
+	caughtUp        bool         // see LogStatus.CaughtUp
+	baselessEnd     replay.Point // see LogStatus.End
+	err             error        // the result of the last attempt
 }
 
 func newUploader(s *Schedule) *uploader {
 	return &uploader{schedule: s, wake: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
-// run uploads until stop is done, and then makes a last attempt.
+// run uploads until stop is done, and then makes a last attempt. It returns early if the backup has stopped.
 func (u *uploader) run(stop context.Context) {
 	defer close(u.done)
 	defer u.closeStorage()
@@ -93,6 +92,9 @@ func (u *uploader) run(stop context.Context) {
 		case <-u.wake:
 			due = time.Time{}
 		case <-tick.C:
+		}
+		if u.schedule.Stopped() {
+			return
 		}
 		isLeader := u.schedule.isLeader()
 		wasLeader := !u.completeAt.IsZero()
@@ -128,7 +130,6 @@ func (u *uploader) reset(leaderSince time.Time) {
 	u.caughtUp = false
 	u.ranges = nil
 	u.baselessEnd = replay.Point{}
-	u.foreignEnd = 0
 	u.err = nil
 }
 
@@ -155,6 +156,7 @@ func (u *uploader) attempt(ctx context.Context) {
 	completeAt := u.completeAt
 	problem := "log upload to " + cfg.Location + " failed and will be retried"
 	switch {
+	case errors.Is(err, ErrLocationAhead): // there will be no retry
 	case err != nil:
 		u.end = 0
 		cfg.Log.WarnRecurring(problem, err)
@@ -219,6 +221,11 @@ func (u *uploader) prepare(ctx context.Context) (gaps []kernel.LogIndex, _ error
 	if mustList {
 		u.closeStorage() // the credentials may have changed
 	}
+	if s.cfg.Dir != "" {
+		if err := s.checkOnce(ctx); err != nil { // before the writer ID is used
+			return nil, err
+		}
+	}
 	if u.storage == nil {
 		storage, err := s.cfg.Open(ctx, fmt.Sprintf("log-%x", s.replica.Status().ID))
 		if err != nil {
@@ -245,11 +252,7 @@ func (u *uploader) isDirReplaced(ctx context.Context) bool {
 // list sets the end and the ranges from the location. It returns the last index before each gap that is worth filling.
 func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogIndex, _ error) {
 	s := u.schedule
-	files, err := replay.ListLineage(ctx, u.storage, s.lineage())
-	if err != nil {
-		return nil, err
-	}
-	foreignEnd, err := u.dropForeign(ctx, files)
+	files, err := s.listOwn(ctx, u.storage)
 	if err != nil {
 		return nil, err
 	}
@@ -276,24 +279,7 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 	u.listed = changes
 	u.ranges = ranges
 	u.baselessEnd = replay.Point{} // unknown until the gaps have been filled
-	u.foreignEnd = foreignEnd
 	return gaps, nil
-}
-
-// dropForeign removes the files that are ahead of the cluster from a listing, and returns their end, or 0 if there are
-// none. They come from a copy of the cluster, or from before its disks were rolled back, and must not suspend the backup.
-func (u *uploader) dropForeign(ctx context.Context, files *replay.Lineage) (end kernel.LogIndex, _ error) {
-	end = files.End().Index
-	if end <= u.schedule.replica.Status().Applied {
-		return 0, nil
-	}
-	view, err := u.schedule.replica.Linearizable(ctx) // this member may just be behind
-	if err != nil || end <= view.AppliedIndex {
-		return 0, err
-	}
-	files.Snapshots = slices.DeleteFunc(files.Snapshots, func(s replay.Snapshot) bool { return s.Index > view.AppliedIndex })
-	files.Logs = slices.DeleteFunc(files.Logs, func(f replay.LogFile) bool { return f.Last.Index > view.AppliedIndex })
-	return end, nil
 }
 
 // dropDamagedEnd removes damaged log files from the end of a listing. The writer of the last file may have failed before
@@ -377,10 +363,10 @@ func (u *uploader) needsBase() bool {
 }
 
 func (u *uploader) status() (_ LogStatus, ok bool) {
-	isLeader := u.schedule.isLeader()
+	uploads := u.schedule.isLeader() && !u.schedule.Stopped()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if !isLeader || u.completeAt.IsZero() {
+	if !uploads || u.completeAt.IsZero() {
 		return LogStatus{}, false
 	}
 	return LogStatus{Ranges: slices.Clone(u.ranges), End: u.baselessEnd, Lag: time.Since(u.completeAt), CaughtUp: u.caughtUp}, true
@@ -405,11 +391,6 @@ func (u *uploader) warnings() (warnings []string) {
 			}
 		}
 		warnings = append(warnings, fmt.Sprintf("the continuous backup to %s is behind: %.500s", cfg.Location, reason))
-	}
-	if u.foreignEnd != 0 {
-		warnings = append(warnings, fmt.Sprintf("the backup in %s reaches log index %d, which is ahead of this cluster: "+
-			"a copy of the cluster uses that location, or the members' disks were rolled back; use a new --snapshot-location",
-			cfg.Location, u.foreignEnd))
 	}
 	return warnings
 }
