@@ -39,6 +39,9 @@ var (
 	// ErrSuperseded means that this member has stopped in favor of another cluster: one that was recovered from its
 	// own, or the one to which it belonged before it lost its data. It cannot start again without a [Recovery].
 	ErrSuperseded = cluster.ErrSuperseded
+	// ErrCopy means that this node has a new peer address, and has found a process with its member ID at the registered
+	// address. Later starts at a new address fail too, until a [Recovery] or the step that the message describes.
+	ErrCopy = cluster.ErrCopy
 )
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.

@@ -147,6 +147,9 @@ func (m *Manager) Handle(kind Kind, handler func(*Request)) { m.handlers[kind] =
 // Addr returns this member's current host:port.
 func (m *Manager) Addr() string { return m.cfg.Addr() }
 
+// Process returns the random number, never 0, that distinguishes this process from others with the same member ID.
+func (m *Manager) Process() uint64 { return m.process }
+
 // Start begins to accept and to dial links.
 func (m *Manager) Start() {
 	close(m.started)

@@ -10,7 +10,21 @@ import (
 	"holdfast/transport"
 )
 
-// This file contains the warnings and errors of plan.go and split.go.
+// This file contains the warnings and errors of plan.go, split.go and copy.go.
+
+// A node cannot always detect that it runs from a copy, so these accompany any advice that would harm its original.
+const (
+	unlessCopy    = "only if this is not a copy"
+	adviceForCopy = "to run a copy as a separate cluster, start it with --force-new-cluster and with its own --initial-advertise-peer-urls and --snapshot-location"
+	adviceDrill   = "for a drill or staging, see docs/guides/disaster.md"
+)
+
+// errCopy returns the error for a copy of the member that has responded at originalAddr.
+func (c *Config) errCopy(id uint64, originalAddr string) error {
+	return fmt.Errorf("%s: %w: member %016x was found running at its registered address, %s; %s; "+
+		"to move the member to %s instead, and %s for a drill or staging, stop the other process permanently, run 'rm %s', and start again",
+		c.DataDir, ErrCopy, id, originalAddr, adviceForCopy, c.peerAddr(), unlessCopy, datadir.CopyMarkerPath(c.DataDir))
+}
 
 func (c *Config) forceIgnoredWithoutData() string {
 	return fmt.Sprintf("settings: --force-new-cluster is ignored because %s contains no member's data; remove the flag", c.DataDir)
@@ -22,8 +36,8 @@ func (c *Config) forceIgnoredAfterRestore() string {
 }
 
 func (c *Config) forceIgnoredAgain() string {
-	return "settings: --force-new-cluster is ignored because the previous start also had it; remove the flag; to force a new cluster again, first start once without it, or run: holdfast recover --data-dir " +
-		c.DataDir
+	return fmt.Sprintf("settings: --force-new-cluster is ignored because the previous start also had it, so this node remains a member of its cluster; %s, remove the flag; to force a new cluster again, run: holdfast recover --data-dir %s",
+		unlessCopy, c.DataDir)
 }
 
 const bootstrapIgnoredForJoinList = "settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag"
@@ -60,7 +74,8 @@ func otherClusterObstacle(self datadir.Identity, r reply) obstacle {
 	advice := "use the same values on all members of a new cluster; if the others were restored, restore the same snapshot here; or add this member to that cluster and start it with --initial-cluster-state existing"
 	source := "--initial-cluster and --initial-cluster-token"
 	if self.Restored {
-		advice = "stop all members that have the old data, and restore the same file with the same --initial-cluster and --initial-cluster-token on each"
+		advice = "for a drill or staging, restore with an --initial-cluster that lists no member of that cluster; " +
+			unlessCopy + ", stop all members that have the old data, and restore the same file with the same --initial-cluster and --initial-cluster-token on each"
 		source = "the restored snapshot and member list"
 	}
 	return peerObstacle(r, fmt.Sprintf("its cluster ID is %x, but the ID derived from %s is %x; %s",
@@ -70,7 +85,7 @@ func otherClusterObstacle(self datadir.Identity, r reply) obstacle {
 // standaloneObstacle is peerObstacle for a standalone member.
 func (c *Config) standaloneObstacle(self datadir.Identity, r reply) obstacle {
 	return peerObstacle(r, fmt.Sprintf("that peer reports %v, but %s holds a separate single-member cluster from an earlier start (%v); "+
-		"if the address is wrong, correct it; otherwise, stop all members first; "+
+		"if the address is wrong, correct it; otherwise, and "+unlessCopy+", stop all members first; "+
 		"to create one empty cluster, rename member/ on each (here: %s), and start them again; "+
 		"to keep the data of %s, start only its cluster, wait until it serves, %s; "+
 		"to keep this member's data, start only this member, and add the others with empty data directories",
@@ -134,7 +149,7 @@ func (c *Config) errSuperseded(self datadir.Identity) error {
 		cause = fmt.Sprintf("lists this member as a voter, but this member has since created a new cluster in an empty directory (%v)", clusterIdentity(self))
 	}
 	return fmt.Errorf("%s: member %016x: %w: the cluster at %s (%s) %s; no data was deleted; to keep that cluster, %s; "+
-		"to keep this member's data instead, stop all other members and rename their member/, run 'holdfast recover --data-dir %s', start this member, and add the others again; see docs/guides/troubleshooting.md",
+		"to keep this member's data instead, and "+unlessCopy+", stop all other members and rename their member/, run 'holdfast recover --data-dir %s', start this member, and add the others again; see docs/guides/troubleshooting.md",
 		c.DataDir, self.Member, ErrSuperseded, other.Addr, other.Cluster, cause, c.replaceAdvice(self, other.Addr, other.ListedAs), c.DataDir)
 }
 
@@ -191,10 +206,10 @@ func (c *Config) errRestoreMismatch(addrs []string, format string, args ...any) 
 // could let it vote twice in a term.
 func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 	if self.Restored {
-		return fmt.Errorf("start: %s: member %016x was restored again, but %s reports that it has already run since the same restore: %w; to replace this member, run 'holdfast member remove %016x', add it again, and start it without member/; to restore the whole cluster again, stop and restore all members first",
+		return fmt.Errorf("start: %s: member %016x was restored again, but %s reports that it has already run since the same restore: %w; "+adviceDrill+"; "+unlessCopy+": to replace this member, run 'holdfast member remove %016x', add it again, and start it without member/; to restore the whole cluster again, stop and restore all members first",
 			c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 	}
-	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again; if the other members have no quorum, see docs/guides/disaster.md",
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; only if that member has lost its data, and this is not a copy of its configuration, run 'holdfast member remove %016x', then add it again; if the other members have no quorum, see docs/guides/disaster.md",
 		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 

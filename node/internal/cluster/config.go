@@ -34,6 +34,9 @@ var (
 	// ErrSuperseded means that this member has met a cluster that takes the place of its own. It is also passed to
 	// Config.Fatal at that moment.
 	ErrSuperseded = errors.New("stopped in favor of another cluster")
+	// ErrCopy means that this node has a new address, and has found its member running at the registered address. It is
+	// passed to Config.Fatal if that happens after the start.
+	ErrCopy = errors.New("this data directory is a copy")
 	// ErrRecovering means that a recovery of the data directory was interrupted.
 	ErrRecovering = errors.New("a previous recovery was interrupted")
 )
@@ -81,8 +84,8 @@ type Config struct {
 	// Token distinguishes clusters whose members have the same addresses. The command line's
 	// default is [DefaultToken].
 	Token string
-	// ForceNewCluster runs a [Recovery] before the member starts, unless it is already the only member. It is ignored if
-	// it was also set at the previous start.
+	// ForceNewCluster runs a [Recovery] before the member starts, unless it is already the only member and has no new
+	// peer URL. It is ignored if it was also set at the previous start, unless that ended with ErrCopy.
 	ForceNewCluster bool
 	// Capacity, QuotaBytes, HistoryEvents, Retention and the snapshot schedule are published to the cluster, as is
 	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to

@@ -11,7 +11,7 @@
 // single-member cluster from a stopped member, and [RestoredMember] creates the members of a cluster from a snapshot.
 //
 // What a start does is one pure function of the flags, the disk and the peers' responses: see plan.go. split.go stops a
-// member that meets the cluster that has taken its place.
+// member that meets the cluster that has taken its place, and copy.go stops a copy of a running member.
 //
 // The [Manager] is the entry point. Its methods are in one file per operation: bootstrap.go, enter.go, join.go and
 // idle.go on the joining side, admit.go on the member's side, and leave.go. Every dial goes through resolver.go, which

@@ -17,10 +17,16 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 		target:  dir,
 		options: recoveryOptions{acceptAlone: true, force: true},
 	}
+	if !cfg.DefaultPeerURLs {
+		r.options.peerURLs = cfg.PeerURLs
+	}
 	repairs := cfg.Log.Raw().StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true})
 	err := r.open(ctx, cfg.Network, repairs)
 	if err == nil {
 		r.id.Forced = true
+		if r.separate && len(r.id.PeerURLs) == 0 {
+			r.id.PeerURLs = r.Member.PeerURLs // so that the flags count as changed, and replace a pinned address
+		}
 		err = r.Run()
 	}
 	if err = errors.Join(err, r.closeMember()); errors.Is(err, ErrMajority) || errors.Is(err, ErrOtherCluster) {
@@ -31,14 +37,22 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 	}
 
 	if r.alone {
-		cfg.Log.Warnf("settings: --force-new-cluster removed no members, because this is already the only member; remove the flag")
+		cfg.Log.Warnf("settings: --force-new-cluster removed no members, because this is already the only member; remove the flag; %s",
+			adviceForCopy)
+		return nil
+	}
+	if r.separate {
+		cfg.Log.Warnf("--force-new-cluster: created a separate single-member cluster with %d keys from log entry %d; "+
+			"the original cluster continues if it has a quorum, because this node does not use its registered address, %s; "+
+			"remove the flag, and give a copy its own --snapshot-location; %s, stop any former members, and add them again with empty data directories",
+			r.Keys, r.Last, r.self.Addr, unlessCopy)
 		return nil
 	}
 	var removed []string
 	for _, m := range r.Others {
 		removed = append(removed, formatID(m.ID))
 	}
-	cfg.Log.Warnf("--force-new-cluster: created a single-member cluster with %d keys from log entry %d, and removed the members %v; writes that reached only those members are lost; remove the flag, and add them again with empty data directories",
-		r.Keys, r.Last, removed)
+	cfg.Log.Warnf("--force-new-cluster: created a single-member cluster with %d keys from log entry %d, and removed the members %v; writes that reached only those members are lost; remove the flag and, %s, add them again with empty data directories",
+		r.Keys, r.Last, removed, unlessCopy)
 	return nil
 }

@@ -35,7 +35,7 @@ func TestForceNewClusterIsRejectedUnlessQuorumIsLost(t *testing.T) {
 		second := c.startStatic(2)
 		err := startError(t, forced(c.staticConfig(1)))
 		require.ErrorIs(t, err, ErrMajority)
-		require.Regexp(t, "voters; remove the flag, or [^;]*$", err.Error())
+		require.Regexp(t, "; only if this is not a copy, remove the flag, or [^;]*$", err.Error())
 		second.closeOnce(t)
 
 		first := start(t, forced(c.staticConfig(1)))

@@ -155,7 +155,7 @@ func checkMerge(ours, theirs []Node) error {
 			if our.Cluster == 0 || their.Cluster == 0 || sameCluster(&our, &their) {
 				continue
 			}
-			return fmt.Errorf("%w: %s belongs to cluster %s, and %s belongs to cluster %s; stop the node whose data you do not need, remove member/ from its --data-dir, start it without --bootstrap, and join again; if you are restoring a snapshot, restore the same file with the same --initial-cluster on every member",
+			return fmt.Errorf("%w: %s belongs to cluster %s, and %s belongs to cluster %s; if one is a copy for a drill or staging, remove the other from its --join and --retry-join; otherwise, stop the node whose data you do not need, remove member/ from its --data-dir, start it without --bootstrap, and join again; if you are restoring a snapshot, restore the same file with the same --initial-cluster on every member",
 				ErrTwoClusters, our.label(), our.formatCluster(&their), their.label(), their.formatCluster(&our))
 		}
 	}

@@ -227,7 +227,7 @@ func (mgr *Manager) becomeMember(id datadir.Identity) (*Member, error) {
 	mgr.mu.Lock()
 	id.Labels = mgr.entry.Labels
 	mgr.mu.Unlock()
-	member, err := startMember(mgr.cfg, mgr.dir, mgr.mux, id, !hasNewIdentity)
+	member, err := startMember(mgr.background, mgr.cfg, mgr.dir, mgr.mux, id, !hasNewIdentity)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func (in *initializer) setUp(ctx context.Context) {
 	for ctx.Err() == nil {
 		next := in.nextCommand(ctx)
 		if next == nil {
-			if !in.isSetUp() || !in.recordPublished() {
+			if !in.isSetUp() || !in.recordPublished() || !in.removeCopyMarker() {
 				wait.Sleep(ctx, retryPause)
 				continue
 			}
@@ -273,6 +273,19 @@ func (in *initializer) recordPublished() bool {
 		return false
 	}
 	return true
+}
+
+// removeCopyMarker lets a former copy move again, once the cluster has accepted it at its original's address. It reports
+// whether it succeeded.
+func (in *initializer) removeCopyMarker() bool {
+	if in.cfg.hasNewAddress(in.identity.Get()) {
+		return true
+	}
+	err := datadir.RemoveCopyMarker(in.cfg.DataDir)
+	if err != nil {
+		in.cfg.Log.Warnf("%v; retrying", err)
+	}
+	return err == nil
 }
 
 // shouldSavePeerURLs reports whether later starts should be compared with this start's peer URLs. They should not if

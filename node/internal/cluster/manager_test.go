@@ -171,7 +171,7 @@ func TestLeavePreservesData(t *testing.T) {
 		b.end()
 		_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
 		require.ErrorIs(t, err, ErrMajority)
-		require.ErrorContains(t, err, "a:2380); start this server and rejoin the cluster")
+		require.ErrorContains(t, err, "a:2380); "+adviceDrill+"; only if this is not a copy, start this server and rejoin the cluster")
 		a.end()
 
 		b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })

@@ -29,6 +29,7 @@ type Member struct {
 	replica  *replica.Replica
 	mux      *transport.Mux
 	dir      *datadir.Dir
+	opened   atomic.Bool // set once open has succeeded
 	leaving  atomic.Bool
 	failed   atomic.Bool // set by fatal
 	// deadServerAfter is the current value of Config.DeadServerAfter.
@@ -45,14 +46,17 @@ type Member struct {
 }
 
 // startMember starts the member id in an open directory, on an open peer port. restart reports whether id was loaded from
-// that directory. On failure, the lock is released and the port is closed.
-func startMember(cfg Config, dir *datadir.Dir, mux *transport.Mux, id datadir.Identity, restart bool) (*Member, error) {
+// that directory. On failure, the lock is released and the port is closed. ctx applies only to the start.
+func startMember(
+	ctx context.Context, cfg Config, dir *datadir.Dir, mux *transport.Mux, id datadir.Identity, restart bool,
+) (*Member, error) {
 	cfg.Initial = cfg.initialMembers()
 	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{}), metOtherCluster: make(chan struct{}, 1)}
 	m.SetDeadServerAfter(cfg.DeadServerAfter)
-	if err := m.open(id, restart); err != nil {
+	if err := m.open(ctx, id, restart); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
+	m.opened.Store(true)
 
 	background, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
@@ -76,7 +80,7 @@ func (m *Member) initializer() *initializer {
 }
 
 // open starts the replica. It can be repeated safely after an interrupted start.
-func (m *Member) open(id datadir.Identity, restart bool) (err error) {
+func (m *Member) open(ctx context.Context, id datadir.Identity, restart bool) (err error) {
 	forcedChanged := id.Forced != m.cfg.ForceNewCluster
 	id.Forced = m.cfg.ForceNewCluster
 	m.id = id.Member
@@ -94,7 +98,7 @@ func (m *Member) open(id datadir.Identity, restart bool) (err error) {
 	if err != nil {
 		return errors.Join(withDamageAdvice(err, m.cfg.DataDir, id, adviceReplace), m.mux.Close())
 	}
-	if err := m.finishOpen(id, restart); err != nil {
+	if err := m.finishOpen(ctx, id, restart); err != nil {
 		return errors.Join(err, m.replica.Close())
 	}
 	return nil
@@ -102,9 +106,9 @@ func (m *Member) open(id datadir.Identity, restart bool) (err error) {
 
 // finishOpen runs once the replica has opened its log. It checks the flags against the log, and records in the data
 // directory that the log exists. restart reports whether id was loaded from that directory.
-func (m *Member) finishOpen(id datadir.Identity, restart bool) error {
+func (m *Member) finishOpen(ctx context.Context, id datadir.Identity, restart bool) error {
 	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
-		if err := m.compareFlags(id); err != nil {
+		if err := m.compareFlags(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -144,6 +148,7 @@ func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 	config.Voters = id.Voters
 	config.Peers = m.cfg.otherInitialAddrs()
 	config.OnOtherCluster = m.noteOtherCluster
+	config.Advertised = m.advertisedAddr
 
 	config.SaveLineage = func(l kernel.Lineage) error {
 		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })

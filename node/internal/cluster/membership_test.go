@@ -388,8 +388,7 @@ func TestConcurrentAdditionsConflictOnlyOnSameURL(t *testing.T) {
 	})
 }
 
-// Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
-// running member's directory at another address is rejected.
+// Members, including the leader, restart with new peer URLs, which the cluster learns automatically.
 func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {
 		first := c.startGrowing()
@@ -409,15 +408,6 @@ func TestClusterLearnsNewPeerURLOfRestartedMember(t *testing.T) {
 				return slices.Contains(m.Replica().Servers(), members.Peer{ID: id, Addr: addr})
 			})
 		}
-		copied, logged := moved(3)
-		copied.DataDir = c.data(33)
-		synctest.Wait() // the member must not write during the copy
-		require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(c.data(3))))
-		imposter := start(t, copied)
-		eventually(t, "refused", func() bool { return logged.contains(replica.ErrOldAddressInUse.Error()) })
-		imposter.closeOnce(t)
-		at(first, 3, "n3:2380")
-
 		third.closeOnce(t)
 		cfg, logged := moved(3)
 		third = start(t, cfg)
@@ -447,7 +437,7 @@ func TestClonedMemberReplacesOriginal(t *testing.T) {
 		first := c.startGrowing()
 		second := c.join(first, 2)
 		third := c.join(first, 3)
-		for _, host := range []string{"n1", "n2"} {
+		for _, host := range []string{"n1", "n2", "n4"} {
 			c.memory.Cut("n3", host)
 		}
 		cfg := c.growingConfig(3)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,19 @@ func (c *Config) unpins(previous []string) bool {
 	return !c.DefaultPeerURLs && len(previous) > 0 && !slices.Equal(c.PeerURLs, previous)
 }
 
+// advertisedAddr implements replica.Config.Advertised. A peer URL that the operator has changed applies even if it cannot be
+// registered. Otherwise, the flags may be missing or obsolete, for example after a member update.
+func (m *Member) advertisedAddr() string {
+	switch {
+	case !m.opened.Load():
+		return "" // until compareFlags has run, a copy has the address of its original
+	case m.cfg.unpins(m.identity.Get().PeerURLs):
+		return m.cfg.peerAddr()
+	default:
+		return m.replica.Addr()
+	}
+}
+
 // reasonToStay returns why this member must keep its registered URL instead of the one that it advertises, or "".
 func (m *Member) reasonToStay(registeredURL string) string {
 	if members.BecomesLoopback(m.cfg.peerURL(), registeredURL) { // usually indicates a missing flag
@@ -42,24 +56,42 @@ func (m *Member) reasonToStay(registeredURL string) string {
 	return ""
 }
 
-// beginMove makes this member use the peer URL that it advertises instead of its registered URL, unless there is a
-// reason to stay, and logs the decision.
-func (m *Member) beginMove(registeredURL string) error {
+// beginMove makes this member use the peer URL that it advertises instead of its registered address, unless there is a
+// reason to stay, and logs the decision. It fails if the member is a copy.
+func (m *Member) beginMove(ctx context.Context, registeredAddr string) error {
+	registeredURL := m.cfg.defaultPeerURL(registeredAddr)
 	reason := m.reasonToStay(registeredURL)
 	moving := reason == ""
+	m.replica.Roster().SetMoving(moving)
+	if err := m.checkNotCopy(ctx, registeredAddr); err != nil {
+		return fmt.Errorf("start: %w", err)
+	}
 	if moving {
 		m.logf("peer URL: changed from %s to %s; notifying the cluster", registeredURL, m.cfg.peerURL())
 	} else {
 		m.warnf("peer URL: keeping this member's registered URL %s, because %s", registeredURL, reason)
 	}
-	m.replica.Roster().SetMoving(moving)
 	return withDiskAdvice(m.identity.Update(func(id *datadir.Identity) { id.Moving = moving }))
 }
 
 // finishMove registers this member's new peer URLs, and waits until its own configuration is up to date. If the member
 // stops before that, its next start repeats the move, but does not undo an update that followed the registration.
 func (m *Member) finishMove(ctx context.Context) {
-	if m.announceMove(ctx) {
+	announcing, stop := context.WithCancel(ctx)
+	watchErr := make(chan error, 1)
+	go func() {
+		watchErr <- m.watchForOriginal(announcing)
+		stop()
+	}()
+	settled := m.announceMove(announcing)
+	stop()
+	if err := <-watchErr; errors.Is(err, ErrCopy) {
+		m.replica.StopServing()
+		m.fatal(err)
+		return
+	}
+
+	if settled {
 		m.saveMove(ctx, func(id *datadir.Identity) { id.PeerURLs = m.cfg.PeerURLs })
 	}
 	for m.catchUp(ctx) != nil {

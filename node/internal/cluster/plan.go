@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -17,13 +18,18 @@ import (
 //
 // Three checks are made elsewhere, because they need more than these inputs. Package datadir rejects a damaged directory,
 // and one with another member's data in the wrong place. A member that has opened its log compares its registered
-// address with its flags (static.go). A running member stops when it meets the cluster that supersedes it (split.go).
+// address with its flags (static.go, copy.go). A running member stops when it meets the cluster that supersedes it (split.go).
 
 // disk describes the data directory. After member/ or raft/ was removed, HasLog is false and HadMember is true.
 type disk struct {
 	datadir.Contents
 	// etcdRestore is the member that etcdutl has restored into the directory, or nil.
 	etcdRestore *RestoredMember
+}
+
+// isCopy reports whether an earlier start has found the original of this data, and the flags still specify another address.
+func (d disk) isCopy(cfg *Config) bool {
+	return d.CopyOf != "" && cfg.hasNewAddress(d.Identity) && !hasAddr(cfg.PeerURLs, d.CopyOf)
 }
 
 // peers holds the results of the latest round of queries. It is zero before the first round.
@@ -123,7 +129,8 @@ func decide(cfg *Config, d disk, p peers) (plan, error) {
 			warnings = append(warnings, cfg.forceIgnoredWithoutData())
 		case id.JustRestored(): // the flag may be left over from an attempt before the restore
 			warnings = append(warnings, cfg.forceIgnoredAfterRestore())
-		case id.Forced && !id.Recovering: // the previous start had the flag too, and members may have been added since
+		case id.Forced && !id.Recovering && !d.isCopy(cfg):
+			// The previous start had the flag too, and members may have been added since.
 			warnings = append(warnings, cfg.forceIgnoredAgain())
 		default:
 			return plan{action: actionRecover, identity: id}, nil
@@ -157,6 +164,8 @@ func decideWithLog(cfg *Config, d disk, p peers) (plan, error) {
 		return plan{}, cfg.errRecovering()
 	case id.SupersededBy != nil:
 		return plan{}, cfg.errSuperseded(id)
+	case d.isCopy(cfg):
+		return plan{}, fmt.Errorf("start: %w", cfg.errCopy(id.Member, d.CopyOf))
 	case id.JustRestored():
 		if err := checkRestoredList(cfg, id); err != nil {
 			return plan{}, err

@@ -62,6 +62,9 @@ type Recovery struct {
 	member  *replica.StoppedMember
 	// alone reports whether the member needs no recovery; see recoveryOptions.acceptAlone.
 	alone bool
+	// separate reports whether recoveryOptions.peerURLs are all new to the member and its cluster. The recovered cluster then
+	// cannot stop the original; see isRecoveredFrom.
+	separate bool
 	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data
 	// aside.
 	target *datadir.Dir
@@ -72,6 +75,8 @@ type recoveryOptions struct {
 	acceptAlone bool // the only voter, which needs no recovery
 	force       bool // the only voter, if it has other members to remove
 	salvage     bool // a damaged member
+	// peerURLs holds the URLs with which a forced member will start, if the operator has set them explicitly.
+	peerURLs []string
 }
 
 // OpenRecovery reads the data directory of a stopped member. It fails if a quorum is still reachable, because a
@@ -121,11 +126,19 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	if err := r.findSelf(); err != nil {
 		return err
 	}
+	previousURLs := r.id.PeerURLs
 	r.summarizeState()
+	knownURLs := slices.Concat(previousURLs, r.Member.PeerURLs, []string{peerURLOf(r.self.Addr)})
+	r.separate = len(r.options.peerURLs) > 0 && !r.usesAny(knownURLs)
 	if r.id.Recovering {
 		return nil // an interrupted recovery must always be repeated
 	}
 	return r.checkNeeded(ctx, network)
+}
+
+// usesAny reports whether recoveryOptions.peerURLs has the address of any of the URLs.
+func (r *Recovery) usesAny(urls []string) bool {
+	return slices.ContainsFunc(urls, func(u string) bool { return hasAddr(r.options.peerURLs, string(members.PeerAddr(u))) })
 }
 
 // readIntact sets r.id and r.member, with the same repairs as a start.
@@ -227,17 +240,22 @@ func (r *Recovery) errNoData() error {
 }
 
 // checkNeeded returns an error if the cluster can elect a leader without a recovery, or if a running member makes a
-// salvage unnecessary.
+// salvage unnecessary. A separate cluster may be created next to a quorum.
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
 	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member || s.ID == r.former }
 	isOnlyVoter := len(voters) == 1 && isSelf(voters[0]) && !r.Left
 	// A forced recovery also removes learners, as in etcd.
 	forced := r.options.force && (len(r.Others) > 0 || r.dir != r.target.Path())
-	hasWork := forced || r.Damage != nil || r.id.SupersededBy != nil
+	// A copy of the only member needs its own lineage.
+	copyOf, err := datadir.CopyOf(r.dir)
+	if err != nil {
+		return withDiskAdvice(err)
+	}
+	hasWork := forced || r.separate || copyOf != "" || r.Damage != nil || r.id.SupersededBy != nil
 	if isOnlyVoter && !hasWork {
 		if !r.options.acceptAlone {
-			return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
+			return fmt.Errorf("%s: %w; %s; %s, start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, adviceForCopy, unlessCopy, r.dir)
 		}
 		r.alone = true
 		return nil
@@ -253,12 +271,12 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	}
 
 	if len(foreign) > 0 {
-		return fmt.Errorf("%s: %s %w, which was recovered, restored or re-created without this member; add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
-			r.dir, strings.Join(foreign, ", "), ErrOtherCluster)
+		return fmt.Errorf("%s: %s %w, which was recovered, restored or re-created without this member; %s; %s, add this member to that cluster with an empty data directory, or stop that cluster first to recover from this directory",
+			r.dir, strings.Join(foreign, ", "), ErrOtherCluster, adviceDrill, unlessCopy)
 	}
 	if r.Damage != nil && len(running) > 0 {
-		return fmt.Errorf("%s: %w: other members are running (%s), and may have the writes that a salvage would lose; replace this member or, if they have no quorum, recover one of them; see docs/guides/disaster.md",
-			r.dir, ErrMajority, strings.Join(running, ", "))
+		return fmt.Errorf("%s: %w: other members are running (%s), and may have the writes that a salvage would lose; %s, replace this member or, if they have no quorum, recover one of them; see docs/guides/disaster.md",
+			r.dir, ErrMajority, strings.Join(running, ", "), unlessCopy)
 	}
 
 	voterAddrs := members.Addrs(voters, 0)
@@ -267,26 +285,27 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 		return nil
 	}
 	if r.Left { // voters may have been added since this server left
-		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); start this server and rejoin the cluster, or stop those members before recovering",
-			r.dir, ErrMajority, strings.Join(running, ", "))
+		return fmt.Errorf("%s: %w: this server has left the cluster, but other members are running (%s); %s; %s, start this server and rejoin the cluster, or stop those members before recovering",
+			r.dir, ErrMajority, strings.Join(running, ", "), adviceDrill, unlessCopy)
 	}
 	votes := len(running)
 	if slices.ContainsFunc(voters, isSelf) {
 		votes++
 	}
-	if votes > len(voters)/2 {
+	if votes > len(voters)/2 && !r.separate {
 		advice := "start this member normally"
 		if r.options.force {
 			advice = "remove the flag"
 		}
-		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; %s, or stop the other members before recovering",
-			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters), advice)
+		return fmt.Errorf("%s: %w: the running members (%s) and this member account for %d of %d voters; %s; %s, %s, or stop the other members before recovering",
+			r.dir, ErrMajority, strings.Join(running, ", "), votes, len(voters), adviceForCopy, unlessCopy, advice)
 	}
 	return nil
 }
 
 // queryServers queries servers and returns two lists of addresses: running members of this cluster, and foreign
-// members, which belong to a successor of this cluster.
+// members, which belong to a successor of this cluster. It clears r.separate if the cluster has registered this member at its
+// new address, as a member update does while the member is down.
 func (r *Recovery) queryServers(
 	ctx context.Context, network transport.Network, servers []members.Peer,
 ) (running, foreign []string, err error) {
@@ -303,8 +322,8 @@ func (r *Recovery) queryServers(
 			failures[result.Index] = server.err
 		}
 		if r.options.force && server.starting && server.ClusterID == r.id.Cluster && server.Lineage == r.id.Lineage {
-			failures[result.Index] = fmt.Errorf("%s is starting, and may have the flag too; set it on only one member, and stop the others first",
-				server.addr)
+			failures[result.Index] = fmt.Errorf("%s is starting, and may have the flag too; set it on only one member, and try again; %s, stop the others first",
+				server.addr, unlessCopy)
 		}
 	}
 
@@ -318,6 +337,9 @@ func (r *Recovery) queryServers(
 			}
 		case info.Lineage == r.id.Lineage:
 			running = append(running, server.Addr)
+			if slices.ContainsFunc(info.Members, func(m kernel.Member) bool { return m.ID == r.id.Member && r.usesAny(m.PeerURLs) }) {
+				r.separate = false
+			}
 		case info.Lineage != kernel.Lineage{}:
 			foreign = append(foreign, server.Addr)
 		}
@@ -348,6 +370,9 @@ func (r *Recovery) Run() error {
 
 	if err := r.keepOnlySelf(); err != nil {
 		return fmt.Errorf("write snapshot: %w; check that the disk is writable and has free space", err)
+	}
+	if err := datadir.RemoveCopyMarker(r.dir); err != nil {
+		return withDiskAdvice(err)
 	}
 	r.id.Recovering = false
 	r.id.Salvage = ""

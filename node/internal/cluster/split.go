@@ -71,17 +71,19 @@ func (m *Member) querySuccessor(ctx context.Context, addr string) *datadir.Succe
 
 // isRecoveredFrom reports whether the cluster of r has taken the place of the cluster with the given lineage and
 // configuration. It must have been recovered from one of these servers, and must occupy that server's address. A copy
-// of the data that runs elsewhere is a drill, even if it happens to get the address of another server.
+// of the data that advertises another address is a drill, even if it gets the address of another server, or the IP address
+// to which the server's host name last resolved.
 func isRecoveredFrom(r reply, lineage kernel.Lineage, servers []members.Peer) bool {
 	for _, server := range servers {
 		if !slices.Contains(r.Recoveries, kernel.Recovery{From: lineage, Survivor: server.ID}) {
 			continue
 		}
+		occupiesAddr := r.addr == server.Addr && r.Advertised == server.Addr
 		if r.Member == server.ID {
-			return r.addr == server.Addr // a copy lists the original address until it has registered its own
+			return occupiesAddr // a copy lists the original address until it has registered its own
 		}
 		listsSurvivor := listing(func(m kernel.Member) bool { return m.ID == server.ID && hasAddr(m.PeerURLs, server.Addr) })
-		return r.addr == server.Addr || listsSurvivor(r)
+		return occupiesAddr || listsSurvivor(r)
 	}
 	return false
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -239,12 +240,15 @@ func TestIsRecoveredFrom(t *testing.T) {
 	for name, row := range map[string]struct {
 		addr       string
 		responder  uint64
+		advertised string // default: addr
 		recoveries []kernel.Recovery
 		thirdAt    string // the address at which the responder lists member 3
 		want       bool
 	}{
 		"the survivor":                    {addr: "n3:1", responder: 3, recoveries: fromThird, thirdAt: "n3:1", want: true},
-		"under another host name":         {addr: "n3:1", responder: 3, recoveries: fromThird, thirdAt: "x:1", want: true},
+		"moving back":                     {addr: "n3:1", responder: 3, recoveries: fromThird, thirdAt: "x:1", want: true},
+		"a drill at a reused IP":          {addr: "n3:1", responder: 3, advertised: "x:1", recoveries: fromThird, thirdAt: "n3:1"},
+		"its new member at a reused IP":   {addr: "n3:1", responder: 9, advertised: "y:1", recoveries: fromThird, thirdAt: "x:1"},
 		"recovered twice":                 {addr: "n3:1", responder: 3, recoveries: append(fromThird, unrelated), want: true},
 		"the survivor's replacement":      {addr: "n3:1", responder: 9, recoveries: fromThird, want: true},
 		"a member added since":            {addr: "n2:1", responder: 9, recoveries: fromThird, thirdAt: "n3:1", want: true},
@@ -255,6 +259,7 @@ func TestIsRecoveredFrom(t *testing.T) {
 		"a member that has been replaced": {addr: "n3:1", responder: 8, recoveries: []kernel.Recovery{{From: ours, Survivor: 8}}},
 	} {
 		r := reply{addr: row.addr, ClusterInfo: replica.ClusterInfo{Member: row.responder, Recoveries: row.recoveries}}
+		r.Advertised = cmp.Or(row.advertised, row.addr)
 		if row.thirdAt != "" {
 			r.Members = []kernel.Member{{ID: 3, PeerURLs: []string{peerURLOf(row.thirdAt)}}}
 		}

@@ -85,7 +85,7 @@ func (mgr *Manager) open(ctx context.Context) error {
 		case actionIdle:
 			return mgr.becomeIdle(d, next)
 		case actionCreate, actionJoin, actionResume:
-			return mgr.startPlannedMember(next)
+			return mgr.startPlannedMember(ctx, next)
 		default:
 			return fmt.Errorf("start: %s was modified by another program during the start; try again", flags.DataDir)
 		}
@@ -129,7 +129,7 @@ func (mgr *Manager) listen(id datadir.Identity) (err error) {
 }
 
 // startPlannedMember executes actionCreate, actionJoin and actionResume.
-func (mgr *Manager) startPlannedMember(next plan) (err error) {
+func (mgr *Manager) startPlannedMember(ctx context.Context, next plan) (err error) {
 	id := next.identity
 	if next.action == actionCreate && mgr.cfg.Mode == Server {
 		mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
@@ -143,7 +143,7 @@ func (mgr *Manager) startPlannedMember(next plan) (err error) {
 	if id.JustRestored() && len(id.Voters) > 1 {
 		id.PeerURLs = mgr.cfg.PeerURLs
 	}
-	mgr.member, err = startMember(mgr.cfg, mgr.dir, mgr.mux, id, next.action == actionResume)
+	mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, id, next.action == actionResume)
 	return err
 }
 

@@ -21,7 +21,7 @@ const DefaultToken = "holdfast-cluster"
 //
 // If the name and peer URL match another member of the cluster, the wrong data directory was
 // specified, and startup fails.
-func (m *Member) compareFlags(id datadir.Identity) error {
+func (m *Member) compareFlags(ctx context.Context, id datadir.Identity) error {
 	var memberURLs []string
 	addr := "" // this member's registered address
 	for _, server := range m.replica.Servers() {
@@ -49,7 +49,7 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
 				m.cfg.DataDir, ErrOtherMember, registeredURL, m.cfg.peerURL())
 		}
-		if err := m.beginMove(registeredURL); err != nil {
+		if err := m.beginMove(ctx, addr); err != nil {
 			return err
 		}
 	case elsewhere:

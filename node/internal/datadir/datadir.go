@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"holdfast/internal/logs"
 	"holdfast/wal/durable"
@@ -36,6 +37,9 @@ const (
 	idFile = "id"  // in member/
 	// bootstrapFile exists in member/ while a server with --bootstrap-expect has no log.
 	bootstrapFile = "bootstrap"
+	// copyFile is in member/ once a start has found the original of this data, and holds the original's peer address. It is not
+	// a field of member/id, so that an operator can remove it.
+	copyFile = "copy-of"
 	// ownerFile is in member/, because anyone who can write to that directory could also replace the log.
 	ownerFile = "owner"
 	lockFile  = "LOCK"
@@ -169,6 +173,26 @@ func AddressesPath(dir string) string { return filepath.Join(dir, addressesFile)
 
 // RemoveBootstrapFile durably removes the file at [BootstrapPath], if it exists.
 func RemoveBootstrapFile(dir string) error { return removeAll(BootstrapPath(dir)) }
+
+// CopyMarkerPath returns the file that [MarkAsCopy] writes.
+func CopyMarkerPath(dir string) string { return filepath.Join(RaftPath(dir), copyFile) }
+
+// MarkAsCopy durably records that dir is a copy of the data of the member at a peer address.
+func MarkAsCopy(dir, originalAddr string) error {
+	return durable.ReplaceFile(CopyMarkerPath(dir), []byte(originalAddr+"\n"))
+}
+
+// CopyOf returns the address that was passed to [MarkAsCopy], or "" if dir is not marked.
+func CopyOf(dir string) (string, error) {
+	content, err := os.ReadFile(CopyMarkerPath(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return strings.TrimSpace(string(content)), err
+}
+
+// RemoveCopyMarker durably removes the file at [CopyMarkerPath], if it exists.
+func RemoveCopyMarker(dir string) error { return removeAll(CopyMarkerPath(dir)) }
 
 // OwnerFile returns the path of the owner file in dir. An operator who has lost the root password writes this file to
 // prove access to the data directory. See package node/auth.

@@ -14,6 +14,8 @@ type Contents struct {
 	// HasLog is set if the directory holds a member. Identity is zero otherwise.
 	HasLog   bool
 	Identity Identity
+	// CopyOf is the result of [CopyOf].
+	CopyOf string
 	// HadMember is set if a member has ever been in the directory, even if its data was removed since.
 	HadMember bool
 	// Former lists the subdirectories that hold the data of clusters that this server has left.
@@ -40,6 +42,7 @@ func Inspect(dir string) (Contents, error) {
 	if hasLog {
 		contents.HasLog = true
 		contents.Identity = id
+		contents.CopyOf, err = CopyOf(plan.source)
 	}
 	return contents, err
 }

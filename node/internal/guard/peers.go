@@ -172,7 +172,7 @@ func logForeign(log *logs.Logger, what string, cause error) {
 	}
 	advice := ""
 	if errors.Is(cause, transport.ErrForeign) {
-		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after renaming their member/ directory; otherwise, check whether a peer address was reused; see docs/guides/troubleshooting.md"
+		advice = "; to form a single cluster, and only if neither is a copy, keep the members whose data you need, and add the others again after renaming their member/ directory; otherwise, check whether a peer address was reused; see docs/guides/troubleshooting.md"
 	}
 	log.Warnf("%s: %v%s", what, cause, advice)
 }

@@ -35,6 +35,10 @@ type ClusterInfo struct {
 	Members   []kernel.Member
 	// Recoveries lists the recoveries that have led to this lineage.
 	Recoveries []kernel.Recovery `json:",omitempty"`
+	// Advertised is the result of the responding member's Config.Advertised.
+	Advertised string `json:",omitempty"`
+	// Process distinguishes the responding member from a copy; see [holdfast/transport/link.Manager.Process].
+	Process uint64 `json:",omitempty"`
 }
 
 // clusterInfoRequest holds the parameter of [QueryClusterInfoFrom].

@@ -93,6 +93,9 @@ type Config struct {
 	// OnOtherCluster is called with the address of a member of another cluster that has rejected a link. While there are
 	// no other members, it is also called with the address in a [QueryClusterInfoFrom]. It must not block. Default: no-op.
 	OnOtherCluster func(addr string)
+	// Advertised returns the peer address that this member reports to other clusters as its own, or "" while that is
+	// undecided. It may be called before [Open] returns. Default: always "".
+	Advertised func() string
 	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
 	// process or have the replica closed. It is also called once with ErrRemoved, after which a graceful shutdown is sufficient.
 	Fatal func(error)
@@ -165,6 +168,9 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.OnOtherCluster == nil {
 		c.OnOtherCluster = func(string) {}
+	}
+	if c.Advertised == nil {
+		c.Advertised = func() string { return "" }
 	}
 	if c.SaveHadLog == nil {
 		c.SaveHadLog = func([]uint64) error { return nil }

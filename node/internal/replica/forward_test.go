@@ -45,8 +45,14 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 		}
 		info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
 		require.NoError(t, err)
-		require.Equal(t,
-			ClusterInfo{Member: c.peers[0].ID, ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
+		require.Equal(t, ClusterInfo{
+			Member:    c.peers[0].ID,
+			ClusterID: 99,
+			Lineage:   self.Lineage,
+			Freshness: UpToDate,
+			Members:   r.Applied().Members,
+			Process:   r.cfg.links.Process(),
+		}, info)
 
 		links, _ := linktest.NewManager(t, c.memory, "other", "2", outsider.Identity)
 		links.Start()

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrOldAddressInUse means that a member that announced a move is still responding at its old address.
-var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
+var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; stop the process that runs from a copy of the data directory, with SIGTERM")
 
 var errUpdatedURLUnreachable = errors.New("the leader has not reached it there since 'member update'; restart it with that URL in --listen-peer-urls, or correct the URL with 'holdfast member update'")
 
@@ -122,7 +122,14 @@ func (m *Mover) leadToSameProcess(ctx context.Context, current raft.ServerAddres
 // cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
 // change while the copy is running. An operator's update is never undone.
 func (m *Mover) reclaimAddress(ctx context.Context) {
-	// Query the other members in turn, and act on the first up-to-date response from this cluster.
+	if registered, found := m.QueryRegistration(ctx); found {
+		m.correctRegistration(ctx, &registered)
+	}
+}
+
+// QueryRegistration returns this member's entry in the cluster's member table, which may be newer than its own. It queries
+// the other members in turn, and uses the first up-to-date response. found is false if there is none, or it has no such entry.
+func (m *Mover) QueryRegistration(ctx context.Context) (_ kernel.Member, found bool) {
 	for _, addr := range m.addresses.Others() {
 		queryCtx, cancel := latency.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
 		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
@@ -134,11 +141,18 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 			continue
 		}
 		i := slices.IndexFunc(info.Members, func(member kernel.Member) bool { return member.ID == m.cfg.ID })
-		if i >= 0 {
-			m.correctRegistration(ctx, &info.Members[i])
+		if i < 0 {
+			break
 		}
-		return
+		return info.Members[i], true
 	}
+	return kernel.Member{}, false
+}
+
+// IsDuplicate reports whether info comes from another process that has this member's ID and lineage.
+func (m *Mover) IsDuplicate(info ClusterInfo) bool {
+	self := m.cfg.Mux.Identity()
+	return self.HasLineage() && info.Lineage == self.Lineage && info.Member == m.cfg.ID && info.Process != m.cfg.links.Process()
 }
 
 // correctRegistration announces this member's address, unless its entry in the member table already contains it.

@@ -156,6 +156,8 @@ func (r *Replica) serveClusterInfo(_ context.Context, _ peer.Caller, req cluster
 		ClusterID:  r.cfg.ClusterID,
 		Lineage:    r.Identity().Lineage,
 		Freshness:  Behind,
+		Advertised: r.cfg.Advertised(),
+		Process:    r.cfg.links.Process(),
 	}
 
 	rf := r.currentRaft()

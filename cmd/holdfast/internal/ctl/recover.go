@@ -96,7 +96,8 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		preserved = fmt.Appendf(nil, "The damaged files are in %s. Delete them when you no longer need them.\n", recovery.Damage.Dir)
 	}
 	return write(out, fmt.Appendf(preserved,
-		"Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", render.ShellWord(dir)))
+		"Recovered. Start a copy with its own --initial-advertise-peer-urls and --snapshot-location.\n"+
+			"Only if this is not a copy, start the member with its previous flags, or with: holdfast agent --data-dir %s\n", render.ShellWord(dir)))
 }
 
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.

@@ -139,6 +139,6 @@ func (list endpointStatuses) reportSplit(cmd *cli.Command) error {
 	if err := printTextOrJSON(cmd, document, text.String()); err != nil {
 		return err
 	}
-	return fmt.Errorf("status: %s, which do not share their data or locks; unless --endpoints is wrong, choose the cluster to keep, stop the other nodes, and add them to it with empty data directories; see docs/guides/troubleshooting.md",
+	return fmt.Errorf("status: %s, which do not share their data or locks; unless --endpoints is wrong or includes a copy, choose the cluster to keep, stop the other nodes, and add them to it with empty data directories; see docs/guides/troubleshooting.md",
 		cause)
 }
