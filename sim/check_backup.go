@@ -39,6 +39,8 @@ type backupChecker struct {
 	term     uint64
 	// done is set once the location has all writes of the clients, or has failed to get them.
 	done bool
+	// stopped is set once the cluster has stopped its backup.
+	stopped bool
 }
 
 func newBackupChecker(l *location) *backupChecker {
@@ -59,6 +61,10 @@ func (c *backupChecker) violate(kind anomaly.Kind, format string, args ...any) {
 func (c *backupChecker) observe(p note.Position) {
 	if len(c.positions) == 0 || p.Index > c.positions[len(c.positions)-1].Index {
 		c.positions = append(c.positions, p)
+	}
+	if p.BackupStopped && !c.stopped { // the clone of one member never leads, so it writes no files
+		c.stopped = true
+		c.violate(anomaly.LostBackup, "the cluster stopped its backup in entry %d, although no clone has written to the location", p.Index)
 	}
 }
 

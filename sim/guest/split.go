@@ -28,7 +28,8 @@ func splitBrain(args []string) error {
 	d.servers = d.sometimes()
 	scenario := oneOf(d.r,
 		d.oldMajorityReturns, d.oldMajorityReturns, d.emptiedFirstNode, d.emptiedFirstNode, d.packageStartedFirst,
-		d.simultaneousBootstrap, d.recoveredCopy, d.reusedAddress, d.lateOldMember, d.addedElsewhere)
+		d.simultaneousBootstrap, d.recoveredCopy, d.reusedAddress, d.lateOldMember, d.addedElsewhere,
+		d.runningCopy, d.movedMember, d.copyAtReusedIP, d.clonedBackup)
 	scenario()
 	return nil
 }
@@ -179,11 +180,7 @@ func (d *splitDrill) simultaneousBootstrap() {
 func (d *splitDrill) recoveredCopy() {
 	hosts := shuffled(d.r, d.formCluster(d.sometimes()))
 	original := hosts[0]
-	clone := d.newHost(4)
-	clone.name = oneOf(d.r, clone.name, original.name)
-	clone.key = original.key
-	d.stop(original)
-	d.step("copy "+original.dir, func() { copyMember(original.dir, clone.dir) })
+	clone := d.copyOf(original)
 	d.start(original)
 	d.cut(hosts, clone)
 	d.recoverOffline(clone)
@@ -195,6 +192,71 @@ func (d *splitDrill) recoveredCopy() {
 		d.addMember(clone, oneOf(d.r, hosts...), true /* learner */)
 	}
 	d.expectLastingService(append(hosts, clone)...)
+}
+
+// runningCopy starts a copy of a running member at another address. It must exit, also later while the original is down,
+// until it gets --force-new-cluster.
+func (d *splitDrill) runningCopy() {
+	hosts := shuffled(d.r, d.formCluster(d.sometimes()))
+	original := hosts[0]
+	clone := d.copyOf(original)
+	d.start(original)
+	d.expectCopyToExit(clone, hosts...)
+	d.stop(original)
+	d.expectCopyToExit(clone, hosts[1:]...)
+	if d.sometimes() {
+		d.start(original)
+	}
+	d.forceCopy(clone, hosts)
+	d.start(original)
+	d.expectLastingService(append(hosts, clone)...)
+}
+
+// movedMember gives a member a new peer URL. It is no copy, even if its old address still reaches it.
+func (d *splitDrill) movedMember() {
+	hosts := shuffled(d.r, d.formCluster(d.sometimes()))
+	moved := hosts[0]
+	d.stop(moved)
+	moved.advertised = moved.ip + ":3380"
+	moved.listens = []string{moved.advertised}
+	if d.r.IntN(4) > 0 {
+		moved.listens = append(moved.listens, moved.ip+":2380")
+	}
+	d.start(moved)
+	d.expectLastingService(hosts...)
+}
+
+// copyAtReusedIP recovers a copy that advertises its own address, but is reached at that of its stopped original.
+func (d *splitDrill) copyAtReusedIP() {
+	hosts := shuffled(d.r, d.formCluster(d.sometimes()))
+	clone := d.copyOf(hosts[0])
+	clone.advertised = clone.ip + ":2380"
+	clone.ip = hosts[0].ip
+	d.forceCopy(clone, hosts)
+	d.expectLastingService(clone, hosts[1], hosts[2])
+}
+
+// clonedBackup starts a clone with the snapshot location of its original, which has saved later writes. The clone must leave
+// that location alone, even after it has overtaken the original.
+func (d *splitDrill) clonedBackup() {
+	const lead = 40 // more entries than the starts of the clone add
+	original := d.newHost(1)
+	original.location = "/" // on the simulated disk, an os.Root can open itself only here
+	d.start(original)
+	d.createKey(original)
+	clone := d.copyOf(original)
+	d.start(original)
+	d.writeEntries(original, lead)
+	d.expectSnapshot(original, nil)
+	d.stop(original)
+
+	d.start(clone)
+	d.expectSnapshot(clone, node.ErrLocationAhead)
+	d.writeEntries(clone, 2*lead)
+	d.expectLastingService(clone)
+	d.expectSnapshot(clone, node.ErrLocationAhead)
+	d.start(original)
+	d.expectSnapshot(original, nil)
 }
 
 // reusedAddress starts a recovered member of an earlier cluster at the address of a member of the current one. Static

@@ -16,6 +16,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/backup"
+	"holdfast/node/schedule"
 	"holdfast/wal/durable"
 
 	"github.com/valyala/fasthttp"
@@ -35,6 +37,11 @@ type host struct {
 	joins      bool // the node joins an existing cluster
 	bootstraps bool // a server has --bootstrap although it has peers
 	force      bool // --force-new-cluster
+	// advertised and listens, if set, replace the peer addresses that are derived from ip.
+	advertised string
+	listens    []string
+	// location is --snapshot-location, or "".
+	location string
 	// unconfigured replaces all flags with the defaults, with which other hosts cannot reach the node.
 	unconfigured bool
 	// mayStop is set if the node may be superseded. The drill fails whenever any other node exits.
@@ -61,6 +68,25 @@ func (d *splitDrill) configure(h *host, cfg *node.Config) {
 	cfg.DataDir = h.dir
 	cfg.ForceNewCluster = h.force
 	cfg.QuotaBytes = 0
+	if h.advertised != "" {
+		cfg.PeerURLs = []string{"http://" + h.advertised}
+	}
+	if h.listens != nil {
+		cfg.ListenPeer = h.listens
+	}
+	if h.location != "" {
+		cfg.Schedule = schedule.Config{
+			Location: h.location,
+			Dir:      h.location,
+			Open: func(_ context.Context, writer string) (backup.Storage, error) {
+				return backup.OpenDirectory(h.location, writer)
+			},
+			Interval:    meetingTime,
+			LogInterval: schedule.MinInterval,
+			Retain:      1,
+			Log:         cfg.Log.Module("schedule"),
+		}
+	}
 	switch {
 	case h.unconfigured:
 		cfg.Name = "default"
@@ -180,6 +206,56 @@ func (d *splitDrill) forceNewCluster(h *host) {
 	h.force = d.sometimes()
 }
 
+// copyOf stops a member, and returns a host at another address with a copy of its data.
+func (d *splitDrill) copyOf(original *host) *host {
+	clone := d.newHost(4)
+	clone.name = oneOf(d.r, clone.name, original.name)
+	clone.key = original.key
+	clone.location = original.location
+	d.stop(original)
+	d.step("copy "+original.dir, func() { copyMember(original.dir, clone.dir) })
+	return clone
+}
+
+// startCopy starts a copy once the enabled ones among hosts are ready, and returns the error of its start, or stops it
+// again. The copy is not enabled, because after an interruption it would then start concurrently with those hosts.
+func (d *splitDrill) startCopy(clone *host, hosts []*host) error {
+	for _, h := range hosts {
+		if h.enabled {
+			h.server.awaitReady()
+		}
+	}
+	cfg := d.drill.configure(clone.name, clone.ip)
+	d.configure(clone, cfg)
+	n := node.New(*cfg)
+	if err := n.Start(context.Background()); err != nil {
+		return err
+	}
+	return n.Close()
+}
+
+// expectCopyToExit checks that a copy fails to start next to hosts, with node.ErrCopy.
+func (d *splitDrill) expectCopyToExit(clone *host, hosts ...*host) {
+	description := "expect " + clone.dir + " to exit as a copy"
+	d.interruptibleStep(description, func() {
+		err := d.startCopy(clone, hosts)
+		if errors.Is(err, syscall.EIO) { // the directory may not have been marked, so the step is repeated
+			must(description, err)
+		}
+		mustFail(description, err, node.ErrCopy)
+	})
+}
+
+// forceCopy starts a copy with --force-new-cluster, although hosts have a quorum. The flag may remain for later starts.
+func (d *splitDrill) forceCopy(clone *host, hosts []*host) {
+	description := "force a new cluster from " + clone.dir
+	clone.force = true
+	d.interruptibleStep(description, func() { must(description, d.startCopy(clone, hosts)) })
+	clone.force = d.sometimes()
+	d.start(clone)
+	d.expectService(clone)
+}
+
 // copyMember copies the data of a stopped member to another data directory.
 func copyMember(from, to string) {
 	source := os.DirFS(node.RaftDir(from))
@@ -242,6 +318,23 @@ func (h *host) serves() bool { return h.put(h.key, true /* mustExist */) == fast
 func (d *splitDrill) createKey(h *host) {
 	d.awaitStep("write to "+h.dir, func() bool {
 		return h.put(h.key, false /* mustExist */) == fasthttp.StatusCreated || h.serves()
+	})
+}
+
+func (d *splitDrill) writeEntries(h *host, count int) {
+	description := fmt.Sprintf("write %d entries to %s", count, h.dir)
+	d.step(description, func() {
+		for range count {
+			await(description, h.serves)
+		}
+	})
+}
+
+// expectSnapshot requests snapshots until one has the wanted result, which may be nil.
+func (d *splitDrill) expectSnapshot(h *host, want error) {
+	d.awaitStep(fmt.Sprintf("expect a snapshot of %s to return %.40v", h.dir, want), func() bool {
+		_, err := h.server.awaitReady().Member().SaveSnapshot(context.Background(), false /* beforeRestore */)
+		return errors.Is(err, want)
 	})
 }
 

@@ -1,6 +1,8 @@
 package note
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"holdfast/kernel"
@@ -26,16 +28,20 @@ type Position struct {
 	Index               kernel.LogIndex
 	Revision, UnixMilli int64
 	Hash                uint64
+	// BackupStopped is set if the cluster has found a snapshot location to be ahead of it.
+	BackupStopped bool
 }
 
 // PositionOf returns the position of a state.
 func PositionOf(s *kernel.State) Position {
+	isStop := func(l kernel.Label) bool { return strings.HasPrefix(l.Name, kernel.LabelPrefixBackupStopped) }
 	return Position{
-		Lineage:   replay.LineageName(s.Lineage()),
-		Index:     s.AppliedIndex(),
-		Revision:  s.V3().Keys.Revision(),
-		UnixMilli: s.UnixMilli(),
-		Hash:      s.HistoryHash(),
+		Lineage:       replay.LineageName(s.Lineage()),
+		Index:         s.AppliedIndex(),
+		Revision:      s.V3().Keys.Revision(),
+		UnixMilli:     s.UnixMilli(),
+		Hash:          s.HistoryHash(),
+		BackupStopped: slices.ContainsFunc(s.View().Labels, isStop),
 	}
 }
 
