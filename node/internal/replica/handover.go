@@ -340,8 +340,12 @@ func (h *handover) resign(ctx context.Context, term uint64) {
 
 func (h *handover) hasResigned(term uint64) bool { return term != 0 && h.resignedTerm.Load() == term }
 
-// checkAppend keeps a leader that has resigned from sending heartbeats, which would prevent an election.
+// checkAppend keeps a leader that has resigned or stepped down from sending heartbeats, which would prevent an election. raft
+// stops a follower's heartbeats only when its replication returns, which may be waiting for this member's disk.
 func (h *handover) checkAppend() error {
+	if rf := h.raft.Load(); rf != nil && rf.State() != raft.Leader {
+		return raft.ErrNotLeader
+	}
 	if h.hasResigned(h.raft.term()) {
 		return errHandedOver
 	}

@@ -428,6 +428,31 @@ func TestLeaderYieldsToVotersThatHaveSynced(t *testing.T) {
 	})
 }
 
+// The leader loses its quorum before it has a reason to resign. Its replication to one follower still waits for the sync.
+func TestFormerLeaderWithHungDiskSendsNoHeartbeats(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		leader, follower := c.live[i], c.live[(i+1)%3]
+		c.stop((i + 2) % 3)
+		disks.set(leader.cfg.Dir, 2*time.Minute)
+		leader.currentRaft().Barrier(0)
+		time.Sleep(100 * time.Millisecond)
+		c.isolate(i)
+		c.eventually("the leader steps down", func() bool { return !leader.roster.IsLeader() })
+		c.memory.HealAll()
+		time.Sleep(10 * time.Second)
+		assert.Zero(t, follower.Status().LeaderID)
+
+		c.start((i + 2) % 3)
+		time.Sleep(10 * time.Second)
+		assert.NoError(t, senders["write"](t.Context(), follower))
+		disks.set("", 0)
+		time.Sleep(4 * time.Minute)
+	})
+}
+
 // raft's main loop syncs a configuration before it is sent, so no follower gets ahead.
 func TestLeaderYieldsWhileRaftIsBlocked(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
