@@ -40,7 +40,7 @@ type backedUpCluster struct {
 	dir string
 
 	fails, hangs, corrupts, losesResponses, listsLogSlowly atomic.Bool
-	failsToList, deniesReads                               atomic.Bool
+	failsToList, failsToRead, deniesReads                  atomic.Bool
 	listings                                               atomic.Int64
 }
 
@@ -65,6 +65,9 @@ func (s faultyStorage) Create(ctx context.Context, name string, write func(io.Wr
 }
 
 func (s faultyStorage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	if s.faults.failsToRead.Load() {
+		return nil, errors.New("injected failure")
+	}
 	if s.faults.deniesReads.Load() {
 		return nil, os.ErrPermission
 	}
@@ -474,6 +477,9 @@ func TestDamagedFilesAheadOfClusterDoNotStopBackup(t *testing.T) {
 		for _, path := range empty {
 			require.NoError(t, os.WriteFile(path, nil, 0o600))
 		}
+		c.failsToRead.Store(true)
+		time.Sleep(time.Minute)
+		c.failsToRead.Store(false)
 		time.Sleep(time.Minute)
 		revision := c.write(1, logInterval)
 		for _, path := range append(empty, misnamed) {

@@ -114,7 +114,10 @@ func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, fil
 			s.cfg.Log.WarnRecurring("ignoring a damaged file in "+s.cfg.Location, err)
 			continue
 		}
-		// An unreadable file counts too, because a clone may lack the permission to read its original's files.
+		// A clone may never be able to read its original's files, so only other errors are retried.
+		if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, kernel.ErrNewerVersion) {
+			return fmt.Errorf("cannot read a file that is ahead of this cluster: %w", err)
+		}
 		if !s.foundAhead.Swap(true) {
 			s.cfg.Log.Warnf("%s (this cluster is at log index %d, and found %s)", s.stopWarning(), applied, name)
 		}

@@ -215,7 +215,11 @@ func (s *Schedule) evict(ctx context.Context, purpose string, candidates func(*r
 		return false
 	}
 	err := s.withStorage(ctx, func(storage backup.Storage) error {
-		found, err := s.listOwn(ctx, storage)
+		found, err := replay.ListLineage(ctx, storage, s.lineage())
+		// The check needs a leader, which may need this disk space first. Files that end within the log are no sign of a clone.
+		if err == nil && uint64(found.End().Index) > s.replica.Roster().Raft().LastIndex() {
+			err = s.checkListing(ctx, storage, found)
+		}
 		if err != nil {
 			return err
 		}
