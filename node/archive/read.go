@@ -14,6 +14,9 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
+// EncryptedPrefix begins a file in the age format, such as a snapshot of an encrypted backup. [Read] rejects such a file.
+const EncryptedPrefix = "age-encryption.org/"
+
 // Read reads an archive and calls restore with its metadata and state. restore must read the state to EOF. Its result
 // is valid only if Read returns nil, because the checksums follow the state.
 //
@@ -84,6 +87,9 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	raw := bufio.NewReaderSize(in, bufferBytes)
 	if isEtcdFile(raw) {
 		return meta, fmt.Errorf(`%w: this is an etcd snapshot, which only "holdfast snapshot restore" can convert`, ErrDamaged)
+	}
+	if start, _ := raw.Peek(len(EncryptedPrefix)); string(start) == EncryptedPrefix {
+		return meta, fmt.Errorf(`%w: the snapshot is encrypted; decrypt it with "age -d", or use "holdfast snapshot restore --snapshot-key-file"`, ErrDamaged)
 	}
 	decompressor, err := gzip.NewReader(raw)
 	if err != nil {

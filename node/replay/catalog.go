@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"sort"
 	"strings"
 
+	"holdfast/kernel"
 	"holdfast/node/backup"
 )
 
@@ -133,8 +135,32 @@ func (l *Lineage) listLogs(ctx context.Context, storage backup.Storage) error {
 			l.Logs = append(l.Logs, file)
 		}
 	}
-	slices.SortFunc(l.Logs, func(a, b LogFile) int { return cmp.Or(a.Last.Compare(b.Last), cmp.Compare(a.First, b.First)) })
+	slices.SortFunc(l.Logs, compareLogs)
 	return nil
+}
+
+func compareLogs(a, b LogFile) int {
+	return cmp.Or(a.Last.Compare(b.Last), cmp.Compare(a.First, b.First),
+		cmp.Compare(a.Last.Revision, b.Last.Revision), cmp.Compare(a.Bytes, b.Bytes))
+}
+
+// findLog returns the position in Logs of the file with the same name and size.
+func (l *Lineage) findLog(file LogFile) (position int, found bool) {
+	return slices.BinarySearchFunc(l.Logs, file, compareLogs)
+}
+
+func (l *Lineage) hasFile(name string) bool {
+	return slices.ContainsFunc(l.Snapshots, func(s Snapshot) bool { return s.Name() == name }) ||
+		slices.ContainsFunc(l.Logs, func(f LogFile) bool { return f.Name() == name })
+}
+
+// lastSnapshotUpTo returns the newest snapshot at or before a log index, or the zero Snapshot.
+func (l *Lineage) lastSnapshotUpTo(index kernel.LogIndex) Snapshot {
+	later := sort.Search(len(l.Snapshots), func(i int) bool { return l.Snapshots[i].Index > index })
+	if later == 0 {
+		return Snapshot{}
+	}
+	return l.Snapshots[later-1]
 }
 
 // End returns the newest point in any file, or the zero Point if there are no files. It is beyond the last range if log

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 
 	"holdfast/kernel"
@@ -27,38 +26,30 @@ type chain struct {
 func (r *Reader) loadChain(ctx context.Context, base Snapshot) (*chain, error) {
 	in, err := r.Storage.Open(ctx, base.Name())
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", base.Name(), err)
+		return nil, &FileError{Name: base.Name(), Err: err}
 	}
 	state, meta, err := archive.Load(&sourceReader{ctx: ctx, r: in})
 	if err := errors.Join(err, in.Close()); err != nil {
-		return nil, fmt.Errorf("%s: %w", base.Name(), err)
+		return nil, &FileError{Name: base.Name(), Err: err}
 	}
 	at := PointOf(state)
 	lineage := LineageName(state.Lineage())
 	if lineage != base.Lineage || at.Index != base.Index || at.Revision != base.Revision {
-		return nil, fmt.Errorf("%s: %w: it holds log index %d and revision %d of lineage %s",
-			base.Name(), ErrDamaged, at.Index, at.Revision, lineage)
+		err := fmt.Errorf("%w: it holds log index %d and revision %d of lineage %s", ErrDamaged, at.Index, at.Revision, lineage)
+		return nil, &FileError{Name: base.Name(), Err: err}
 	}
 	return &chain{reader: r, base: base, meta: meta, state: state}, nil
 }
-
-// An opener opens a log file.
-type opener func() (io.ReadCloser, error)
 
 // files yields each log file that includes or continues the state at that time. It yields redundant files too, because they
 // reveal a copy of the cluster that uses the same location.
 func (c *chain) files(ctx context.Context) iter.Seq2[LogFile, opener] {
 	return func(yield func(LogFile, opener) bool) {
-		prefetch := prefetcher{storage: c.reader.Storage}
-		defer prefetch.downloads.Wait()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		logs := c.reader.Lineage.Logs
-		for i, file := range logs {
+		for file, open := range prefetch(ctx, c.reader.Storage, c.reader.Lineage.Logs) {
 			if applied := c.state.AppliedIndex(); file.Last.Index < applied || file.First > applied+1 {
 				continue
 			}
-			if !yield(file, func() (io.ReadCloser, error) { return prefetch.open(ctx, logs[i:]) }) {
+			if !yield(file, open) {
 				return
 			}
 		}
@@ -68,17 +59,14 @@ func (c *chain) files(ctx context.Context) iter.Seq2[LogFile, opener] {
 // apply applies the new entries of a file, and calls applied after each. If the file cannot be used, it restores the
 // previous state and returns false. It then also returns an error, unless another file may replace this one.
 func (c *chain) apply(ctx context.Context, file LogFile, open opener, applied func(*kernel.EntryResult)) (ok bool, _ error) {
-	verified := c.state.Copy()
-	advances := file.Last.Index > verified.AppliedIndex()
-	err := c.applyAndVerify(ctx, file, open, applied)
+	advances := file.Last.Index > c.state.AppliedIndex()
+	err := c.applyOrUndo(ctx, file, open, applied)
 	if err == nil {
 		if advances {
 			c.blocker = nil
 		}
 		return true, nil
 	}
-	c.state = verified
-	err = fmt.Errorf("%s: %w", file.Name(), err)
 	if !isUnusable(err) {
 		return false, err
 	}
@@ -87,6 +75,16 @@ func (c *chain) apply(ctx context.Context, file LogFile, open opener, applied fu
 	}
 	c.reader.skip(err)
 	return false, nil
+}
+
+// applyOrUndo is like apply, but returns a [FileError] for any file that cannot be used.
+func (c *chain) applyOrUndo(ctx context.Context, file LogFile, open opener, applied func(*kernel.EntryResult)) error {
+	verified := c.state.Copy()
+	if err := c.applyAndVerify(ctx, file, open, applied); err != nil {
+		c.state = verified
+		return &FileError{Name: file.Name(), Err: err}
+	}
+	return nil
 }
 
 func (c *chain) applyAndVerify(ctx context.Context, file LogFile, open opener, applied func(*kernel.EntryResult)) error {

@@ -16,16 +16,36 @@ var (
 	ErrDamaged = errors.New("invalid or corrupt file")
 	// ErrDiverged means that an intact log file does not lead to the state that its writer had.
 	ErrDiverged = errors.New("the replayed state differs from the cluster's")
+	// ErrGap means that entries are missing inside the log; see [Verification].
+	ErrGap = errors.New("the log has a gap")
 	// ErrEmpty means that a location has no backup, or none of the requested lineage.
 	ErrEmpty = errors.New("no backup found")
 	// ErrSeveralLineages means that the caller of [Catalog.Select] must specify a lineage.
 	ErrSeveralLineages = errors.New("the location has backups of several lineages")
 )
 
+// FileError is the error of one snapshot or log file.
+type FileError struct {
+	// Name is relative to the location.
+	Name string
+	Err  error
+}
+
+// Error implements error.
+func (e *FileError) Error() string { return e.Name + ": " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *FileError) Unwrap() error { return e.Err }
+
+// IsAccessError reports whether a file that has failed may be intact, and readable with other credentials or keys.
+func IsAccessError(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.As(err, new(KeyError))
+}
+
 // isUnusable reports whether an error concerns only one file, so that another file can replace it. A network error does not.
 func isUnusable(err error) bool {
 	invalid := errors.Is(err, ErrDamaged) || errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion)
-	unreadable := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EIO)
+	unreadable := errors.Is(err, fs.ErrNotExist) || IsAccessError(err) || errors.Is(err, syscall.EIO)
 	return invalid || unreadable
 }
 

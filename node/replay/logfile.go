@@ -94,12 +94,8 @@ func WriteLog(w io.Writer, h Header, entry func(kernel.LogIndex) ([]byte, error)
 
 // VerifyLog reads a log file without applying it. The error wraps ErrDamaged, kernel.ErrNewerVersion or an error of the storage.
 func VerifyLog(ctx context.Context, storage backup.Storage, file LogFile, lineage kernel.Lineage) error {
-	in, err := storage.Open(ctx, file.Name())
-	if err == nil {
-		_, err = new(logDecoder).decode(ctx, in, file, lineage, func(kernel.LogIndex, []byte) error { return nil })
-		err = errors.Join(err, in.Close())
-	}
-	if err != nil {
+	open := func() (io.ReadCloser, error) { return storage.Open(ctx, file.Name()) }
+	if err := new(logDecoder).verify(ctx, open, file, lineage); err != nil {
 		return fmt.Errorf("verify %s: %w", file.Name(), err)
 	}
 	return nil
@@ -112,17 +108,27 @@ type logDecoder struct {
 	entry []byte
 }
 
+// verify opens and decodes a file, and discards its entries.
+func (d *logDecoder) verify(ctx context.Context, open opener, file LogFile, lineage kernel.Lineage) error {
+	in, err := open()
+	if err != nil {
+		return err
+	}
+	_, err = d.decode(ctx, in, file, lineage, func(kernel.LogIndex, []byte) error { return nil })
+	return errors.Join(err, in.Close())
+}
+
 // An entryVisitor receives the data of an entry, which it must not retain.
 type entryVisitor func(index kernel.LogIndex, data []byte) error
 
 // decode checks that in holds the given file, and calls visit for each entry. The entries are valid only if it returns nil,
-// because the checksum follows them. It returns the errors of [VerifyLog].
+// because the checksum follows them. lineage is zero if only its abbreviation is known. It returns the errors of [VerifyLog].
 func (d *logDecoder) decode(ctx context.Context, in io.Reader, file LogFile, lineage kernel.Lineage, visit entryVisitor) (Header, error) {
 	source := &sourceReader{ctx: ctx, r: in}
 	h, err := d.readHeader(source)
 	switch {
 	case err != nil:
-	case h.Lineage != lineage:
+	case h.Lineage != lineage && lineage != kernel.Lineage{}:
 		err = fmt.Errorf("it belongs to lineage %v, not %v", h.Lineage, lineage)
 	case h.File().Name() != file.Name():
 		err = fmt.Errorf("it has the contents of %s", h.File().Name())

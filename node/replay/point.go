@@ -11,6 +11,9 @@ import (
 // displayLayout is RFC 3339 with milliseconds, the precision of the times in the log.
 const displayLayout = "2006-01-02T15:04:05.000Z07:00"
 
+// FormatTime formats a time in its own zone, with enough precision to select the same point as a [Target].
+func FormatTime(t time.Time) string { return t.Format(displayLayout) }
+
 // Point identifies the state of a cluster after a log entry.
 type Point struct {
 	Index kernel.LogIndex
@@ -28,7 +31,7 @@ func PointOf(state *kernel.State) Point {
 
 // String returns the revision and the time. Either is a valid [Target].
 func (p Point) String() string {
-	return fmt.Sprintf("revision %d (%s)", p.Revision, p.Time.Format(displayLayout))
+	return fmt.Sprintf("revision %d (%s)", p.Revision, FormatTime(p.Time))
 }
 
 // Compare orders the points of one lineage. A time may be wrong, so it only orders copies of the same state.
@@ -52,7 +55,7 @@ func (t Target) String() string {
 	case t.Revision != 0:
 		return fmt.Sprintf("revision %d", t.Revision)
 	case !t.Time.IsZero():
-		return t.Time.Format(displayLayout)
+		return FormatTime(t.Time)
 	}
 	return "the end of the backup"
 }

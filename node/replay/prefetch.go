@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"sync"
 
 	"holdfast/node/backup"
@@ -16,6 +17,24 @@ const (
 	// prefetchBytes is the size of the largest file that is downloaded in advance. Larger files are streamed.
 	prefetchBytes = 512 << 10
 )
+
+// An opener opens a log file.
+type opener func() (io.ReadCloser, error)
+
+// prefetch yields each file with its opener, which also starts to download the next files.
+func prefetch(ctx context.Context, storage backup.Storage, files []LogFile) iter.Seq2[LogFile, opener] {
+	return func(yield func(LogFile, opener) bool) {
+		p := prefetcher{storage: storage}
+		defer p.downloads.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		for i, file := range files {
+			if !yield(file, func() (io.ReadCloser, error) { return p.open(ctx, files[i:]) }) {
+				return
+			}
+		}
+	}
+}
 
 // prefetcher downloads small log files before they are needed.
 type prefetcher struct {

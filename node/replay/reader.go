@@ -20,12 +20,13 @@ type Reader struct {
 	Lineage *Lineage
 	// Progress, if not nil, is called before a base is loaded, and after each log file.
 	Progress func(Progress)
-	// Skipped, if not nil, is called with the error of each file that cannot be used. The error names the file.
+	// Skipped, if not nil, is called with a [FileError] for each file that cannot be used.
 	Skipped func(error)
 }
 
 // Progress describes a replay that is running.
 type Progress struct {
+	// Base is zero while [Reader.Verify] reads the log files that no snapshot leads to.
 	Base Snapshot
 	// At is the point that has been reached.
 	At Point
