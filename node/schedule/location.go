@@ -44,13 +44,13 @@ func (s *Schedule) stopWarning() string {
 	return fmt.Sprintf("the backup to %s has stopped: %v", s.cfg.Location, ErrLocationAhead)
 }
 
-// listOwn lists the files of this cluster's lineage, and applies checkListing.
+// listOwn lists the files of this cluster's lineage, and applies checkWritable.
 func (s *Schedule) listOwn(ctx context.Context, storage backup.Storage) (*replay.Lineage, error) {
 	files, err := replay.ListLineage(ctx, storage, s.lineage())
 	if err != nil {
 		return nil, err
 	}
-	return files, s.checkListing(ctx, storage, files)
+	return files, s.checkWritable(ctx, storage, files)
 }
 
 // checkLocation opens the location, and is otherwise like listOwn. Once an earlier check has succeeded, a failed listing counts
@@ -60,7 +60,7 @@ func (s *Schedule) checkLocation(ctx context.Context) (_ *replay.Lineage, err er
 		return nil, ErrLocationAhead
 	}
 	// A clone has the same writer ID as its original, and would remove the original's incomplete file.
-	storage, err := s.cfg.Open(ctx, "" /* writer */)
+	storage, err := s.open(ctx, "" /* writer */)
 	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) { // the first snapshot creates the directory
 		s.checked.Store(true)
 		return &replay.Lineage{}, nil
@@ -72,7 +72,7 @@ func (s *Schedule) checkLocation(ctx context.Context) (_ *replay.Lineage, err er
 	files, err := replay.ListLineage(ctx, storage, s.lineage())
 	switch {
 	case err == nil:
-		return files, s.checkListing(ctx, storage, files)
+		return files, s.checkWritable(ctx, storage, files)
 	case s.checked.Load():
 		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err)
 		return &replay.Lineage{}, nil
@@ -90,7 +90,24 @@ func (s *Schedule) checkOnce(ctx context.Context) error {
 	return err
 }
 
-// checkListing returns nil if this cluster may write and delete files in the location that was just listed. If a
+// checkWritable applies checkListing, and then checks that this member's keys match the files. Otherwise a recovery would need
+// a key that only this member has, or an encrypted location would receive plaintext.
+func (s *Schedule) checkWritable(ctx context.Context, storage backup.Storage, files *replay.Lineage) error {
+	if err := s.checkListing(ctx, storage, files); err != nil {
+		return err
+	}
+	err := replay.CheckKeys(ctx, storage, files)
+	if errors.As(err, new(replay.KeyError)) {
+		s.checked.Store(false)
+		return fmt.Errorf("%w; correct this member's --snapshot-key-file, or use a new --snapshot-location to turn encryption on or off", err)
+	}
+	if err == nil {
+		s.checked.Store(true)
+	}
+	return err
+}
+
+// checkListing returns nil if the location that was just listed belongs to this cluster. If a
 // file is ahead of the cluster, it stops the backup and returns ErrLocationAhead. A damaged file proves nothing, and
 // is removed from the listing instead. Any other error is temporary.
 func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, files *replay.Lineage) error {
@@ -115,7 +132,7 @@ func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, fil
 			continue
 		}
 		// A clone may never be able to read its original's files, so only other errors are retried.
-		if err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, kernel.ErrNewerVersion) {
+		if err != nil && !replay.IsAccessError(err) && !errors.Is(err, kernel.ErrNewerVersion) {
 			return fmt.Errorf("cannot read a file that is ahead of this cluster: %w", err)
 		}
 		if !s.foundAhead.Swap(true) {
@@ -124,7 +141,6 @@ func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, fil
 		s.recordStop(ctx)
 		return ErrLocationAhead
 	}
-	s.checked.Store(true)
 	return nil
 }
 

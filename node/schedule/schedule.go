@@ -55,12 +55,15 @@ const (
 // ErrNotSaved means that [Schedule.SaveNow] reached the cluster, but failed to store the snapshot.
 var ErrNotSaved = errors.New("cannot save a snapshot")
 
-// Config configures a schedule. All fields are required.
+// Config configures a schedule. All fields but Keys are required.
 type Config struct {
 	// Location identifies the storage in messages. Open opens it with a writer ID that identifies this member, or
 	// with "" if no file will be created.
 	Location string
 	Open     func(ctx context.Context, writer string) (backup.Storage, error)
+	// Keys returns the keys that encrypt the files, or is nil if they are not encrypted. It is called for each snapshot and
+	// upload, possibly concurrently, so that a rotation needs no restart.
+	Keys func() (replay.Keys, error)
 	// Dir is the absolute path of Location, or "" if it is a bucket.
 	Dir string
 	// Interval is the time between two snapshots, at least MinInterval.
@@ -93,7 +96,7 @@ type Schedule struct {
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
 	evictedLog atomic.Uint64
 	// foundAhead is set once this process has found the location to be ahead of the cluster, and checked once it has found
-	// the opposite.
+	// the opposite, as long as its keys match the files.
 	foundAhead, checked atomic.Bool
 
 	baseNotBefore time.Time // used only by saveBaseIfNeeded
@@ -390,9 +393,26 @@ func (s *Schedule) lock(ctx context.Context) error {
 
 func (s *Schedule) unlock() { <-s.saving }
 
+// keys returns the current keys, which are zero without encryption.
+func (s *Schedule) keys() (replay.Keys, error) {
+	if s.cfg.Keys == nil {
+		return replay.Keys{}, nil
+	}
+	return s.cfg.Keys()
+}
+
+// open opens the location with the keys. It must be the only caller of Config.Open, so that no file escapes encryption.
+func (s *Schedule) open(ctx context.Context, writer string) (backup.Storage, error) {
+	storage, err := s.cfg.Open(ctx, writer)
+	if err != nil {
+		return nil, err
+	}
+	return replay.WithKeys(storage, s.keys), nil
+}
+
 // withStorage opens the location for a function that creates no file.
 func (s *Schedule) withStorage(ctx context.Context, use func(backup.Storage) error) error {
-	storage, err := s.cfg.Open(ctx, "")
+	storage, err := s.open(ctx, "" /* writer */)
 	if err != nil {
 		return err
 	}
@@ -410,7 +430,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 		return saved, err
 	}
 	status := s.replica.Status()
-	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", status.ID))
+	storage, err := s.open(ctx, fmt.Sprintf("snapshot-%x", status.ID))
 	if err != nil {
 		return saved, err
 	}
@@ -502,7 +522,8 @@ func noSpaceError(err error) error {
 		replica.ErrNoSpace, err)
 }
 
-// verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes.
+// verify reads a snapshot back, so that a corrupt snapshot never displaces a good one. It returns the size in bytes,
+// without the overhead of encryption.
 func verify(ctx context.Context, storage backup.Storage, snapshot replay.Snapshot) (int64, error) {
 	f, err := storage.Open(ctx, snapshot.Name())
 	if err != nil {

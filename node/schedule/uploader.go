@@ -55,6 +55,7 @@ type uploader struct {
 	storage   backup.Storage  // nil if it is closed
 	end       kernel.LogIndex // the index after which the next file begins, or 0 if the location must be listed
 	attempted kernel.LogIndex // the applied index before the last attempt
+	keys      replay.Keys     // the keys at the last attempt
 	lastFile  string          // the file that was uploaded or listed last, if any
 
 	// The remaining fields are written by run, except for changes.
@@ -217,7 +218,12 @@ func (u *uploader) prepare(ctx context.Context) (gaps []kernel.LogIndex, _ error
 	u.mu.Lock()
 	changes := u.changes
 	u.mu.Unlock()
-	mustList := u.end == 0 || u.listed != changes
+	keys, err := s.keys()
+	if err != nil {
+		return nil, err
+	}
+	mustList := u.end == 0 || u.listed != changes || !keys.Equal(u.keys)
+	u.keys = keys
 	if mustList {
 		u.closeStorage() // the credentials may have changed
 	}
@@ -227,7 +233,7 @@ func (u *uploader) prepare(ctx context.Context) (gaps []kernel.LogIndex, _ error
 		}
 	}
 	if u.storage == nil {
-		storage, err := s.cfg.Open(ctx, fmt.Sprintf("log-%x", s.replica.Status().ID))
+		storage, err := s.open(ctx, fmt.Sprintf("log-%x", s.replica.Status().ID))
 		if err != nil {
 			return nil, err
 		}

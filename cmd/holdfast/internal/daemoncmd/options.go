@@ -123,6 +123,7 @@ type Options struct {
 	// SecretReferences lists the flag values that reference secrets.
 	SecretReferences []string
 	BackupDirs       []string          // absolute paths
+	SnapshotKeyFile  string            // if empty, the scheduled snapshots and the log are not encrypted
 	Schedule         schedule.Config   // scheduled snapshots
 	settings         map[string]string // flag values, keyed by flag name
 }

@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/replay"
 	"holdfast/node/schedule"
 
 	"github.com/dustin/go-humanize"
@@ -75,6 +76,8 @@ func scheduleFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("snapshot-location", "",
 			"`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots and the log (default: disabled)"),
+		b.text("snapshot-key-file", "",
+			"`FILE` containing the keys that encrypt the backup in --snapshot-location; create one with \"holdfast keygen --snapshot\" (default: no encryption)"),
 		b.text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
 		b.text("snapshot-log-interval", "10s", "`INTERVAL` between uploads of the log to --snapshot-location; 0 saves only snapshots"),
 		b.number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
@@ -91,6 +94,21 @@ func (p *optionParser) logInterval() time.Duration {
 	return d
 }
 
+// snapshotKeyFile returns the value of --snapshot-key-file, after checking the file.
+func (p *optionParser) snapshotKeyFile() string {
+	path := p.optional("snapshot-key-file")
+	if path == "" {
+		return ""
+	}
+	if _, err := replay.ReadKeys(path); err != nil && p.err == nil {
+		// Omit the value, which may be a key.
+		p.err = &program.UsageError{Text: fmt.Sprintf(
+			`%s: --snapshot-key-file: %v; specify a readable copy of the backup's key file, or create the first one with "holdfast keygen --snapshot"`,
+			program.CommandName(p.cmd), err)}
+	}
+	return path
+}
+
 // scheduleOptions parses the flags for scheduled snapshots. Location is empty if they are disabled.
 func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 	const flag = "snapshot-location"
@@ -100,8 +118,9 @@ func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 		LogInterval: p.logInterval(),
 		Retain:      int(min(p.cmd.Uint64("snapshot-retain"), math.MaxInt32)),
 	}
+	o.SnapshotKeyFile = p.snapshotKeyFile()
 	if config.Location == "" {
-		for _, other := range []string{"snapshot-interval", "snapshot-log-interval", "snapshot-retain"} {
+		for _, other := range []string{"snapshot-key-file", "snapshot-interval", "snapshot-log-interval", "snapshot-retain"} {
 			turnsOff := other == "snapshot-log-interval" && config.LogInterval == 0
 			if p.cmd.IsSet(other) && !turnsOff {
 				p.fail(other, "--snapshot-location is missing", "specify a directory or s3://bucket/path")

@@ -35,6 +35,7 @@ import (
 	"holdfast/node/bootstrap"
 	"holdfast/node/gossip"
 	"holdfast/node/keystore"
+	"holdfast/node/replay"
 	"holdfast/transport"
 )
 
@@ -225,6 +226,9 @@ func nodeConfig(o *Options, peers transport.Network, log *logs.Logger) node.Conf
 		MaxLearners:  o.MaxLearners,
 	}
 	cfg.Schedule.Log = log
+	if path := o.SnapshotKeyFile; path != "" {
+		cfg.Schedule.Keys = func() (replay.Keys, error) { return replay.ReadKeys(path) }
+	}
 	cfg.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
 		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
 	}
