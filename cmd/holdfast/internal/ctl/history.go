@@ -35,7 +35,7 @@ func historyCommand() *cli.Command {
 		Category:  cmdline.CategoryKeys,
 		Usage:     "show who changed a key or a prefix, when and how",
 		ArgsUsage: "[KEY]",
-		Action:    bySource(withClient(history), historyFromBackup),
+		Action:    bySource(withClient(history), historyFromBackup, keyFileFlagName),
 		Flags: slices.Concat(selectionFlags("show", &cli.StringFlag{Name: "since", Usage: "show all changes after `WHEN`", Local: true}), []cli.Flag{
 			&cmdline.NumberFlag{
 				Name:   "limit",

@@ -228,8 +228,8 @@ func (h *backupHistory) print() error {
 		if err := h.output.writeTo(w, ""); err != nil {
 			return err
 		}
-		return write(w, fmt.Appendf(nil, "%sSearched the v3 changes in the backup of lineage %s after %v, up to %v.\n",
-			describeOmitted(h.output.size == 0, h.oneKey, h.more), h.from.lineage.Name, h.read.First, h.read.Last))
+		return write(w, fmt.Appendf(nil, "%sSearched the v3 changes in the backup of lineage %s after %v, up to %v.\n%s\n",
+			describeOmitted(h.output.size == 0, h.oneKey, h.more), h.from.lineage.Name, h.read.First, h.read.Last, describeAge(h.from.age())))
 	}
 
 	after, _ := h.filter.Bounds()

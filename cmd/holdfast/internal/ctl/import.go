@@ -89,6 +89,7 @@ func importCommand() *cli.Command {
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			matchFlag(),
 			noSaveFlag(),
+			keyFileFlag(),
 			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member, in place of SOURCE", Local: true},
 		}, repairFlags(), keySpaceFlags("import"), sourceFlags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"runtime/debug"
 	"slices"
@@ -36,22 +37,24 @@ func locationFlags() []cli.Flag {
 			TakesFile: true,
 			Local:     true,
 		},
-		&cli.StringFlag{Name: "lineage", Usage: "with --from, the `LINEAGE` to read; required if the location has several", Local: true},
+		&cli.StringFlag{Name: "lineage", Usage: "with --from, the `LINEAGE` to read, if the location has several", Local: true},
+		keyFileFlag(),
 	}
 }
 
-// bySource returns the action of a command that has the locationFlags.
-func bySource(fromCluster, fromLocation cli.ActionFunc) cli.ActionFunc {
+// bySource returns the action of a command that has the locationFlags. --lineage and the flags in requireFrom are rejected
+// without --from.
+func bySource(withoutFrom, fromLocation cli.ActionFunc, requireFrom ...string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		if cmd.IsSet("from") {
 			return fromLocation(ctx, cmd)
 		}
-		for _, name := range []string{"at", "lineage"} {
+		for _, name := range append(requireFrom, "lineage") {
 			if cmdline.HasFlag(cmd, name) {
 				return program.Usage(cmd, "--%s requires --from LOCATION", name)
 			}
 		}
-		return fromCluster(ctx, cmd)
+		return withoutFrom(ctx, cmd)
 	}
 }
 
@@ -61,6 +64,7 @@ type backupLocation struct {
 	name    string // as on the command line
 	storage backup.Storage
 	catalog replay.Catalog
+	listed  time.Time
 	lineage *replay.Lineage // set by read
 }
 
@@ -74,14 +78,24 @@ func openLocation(ctx context.Context, cmd *cli.Command, name string) (_ *backup
 	}
 	defer showActivity(ctx, cmd, "Listing the backup")()
 	l := &backupLocation{cmd: cmd, name: name}
-	if l.storage, err = bucket.OpenLocation(ctx, name, "", bucket.Environment); err != nil {
+	keys, err := snapshotKeys(cmd)
+	if err != nil {
+		return nil, l.explain(err)
+	}
+	storage, err := bucket.OpenLocation(ctx, name, "", bucket.Environment)
+	if err != nil {
 		return nil, l.explain(stripPath(err))
 	}
+	l.storage = replay.WithKeys(storage, func() (replay.Keys, error) { return keys, nil })
 	if l.catalog, err = replay.List(ctx, l.storage); err != nil {
 		return nil, l.explain(errors.Join(err, l.storage.Close()))
 	}
+	l.listed = time.Now()
 	return l, nil
 }
+
+// age returns the age of the selected lineage's end.
+func (l *backupLocation) age() time.Duration { return l.listed.Sub(l.lineage.End().Time) }
 
 // describe returns the ranges and gaps of all lineages.
 func (l *backupLocation) describe() (text string) {
@@ -93,7 +107,7 @@ func (l *backupLocation) describe() (text string) {
 
 // commandLine starts a command that reads the same lineage.
 func (l *backupLocation) commandLine(name string) *commandLine {
-	line := &commandLine{cmd: l.cmd, words: []string{"holdfast " + name}}
+	line := &commandLine{cmd: l.cmd, words: []string{"holdfast " + name + fileFlag(l.cmd, keyFileFlagName)}}
 	line.add("from", l.name)
 	if len(l.catalog) > 1 {
 		line.add("lineage", l.lineage.Name)
@@ -107,12 +121,9 @@ func (l *backupLocation) read(ctx context.Context, do func(*replay.Reader) error
 	if l.lineage, err = l.catalog.Select(l.cmd.String("lineage")); err != nil {
 		return l.explain(err)
 	}
-	// Collect garbage as a member does, so that a replay fits on a member's machine.
-	debug.SetMemoryLimit(int64(limits.For(limits.ReadMachine(".")).Heap))
-	memory.PaceCollector()
-
+	limitReplayMemory()
 	var skipped []error
-	progress, stopProgress := showReplay(ctx, l.cmd)
+	progress, stopProgress := showReplay(ctx, l.cmd, describeReplaying)
 	err = do(&replay.Reader{
 		Storage:  l.storage,
 		Lineage:  l.lineage,
@@ -120,10 +131,11 @@ func (l *backupLocation) read(ctx context.Context, do func(*replay.Reader) error
 		Skipped:  func(err error) { skipped = append(skipped, err) },
 	})
 	stopProgress()
-	for _, cause := range skipped {
-		if !errors.Is(err, cause) {
-			cmdline.Warn(l.cmd, "skipped %v", cause)
-		}
+	if i := slices.IndexFunc(skipped, mayBeIntact); i >= 0 && errors.As(err, new(*replay.UnrecoverableError)) {
+		err = skipped[i] // the nearest points would lose writes that may be recoverable
+	}
+	for _, line := range describeFileErrors(slices.DeleteFunc(skipped, func(cause error) bool { return errors.Is(err, cause) })) {
+		cmdline.Warn(l.cmd, "skipped %s", line)
 	}
 	if err != nil {
 		return l.explain(err)
@@ -131,18 +143,28 @@ func (l *backupLocation) read(ctx context.Context, do func(*replay.Reader) error
 	return nil
 }
 
+// limitReplayMemory collects garbage as a member does, so that a replay fits on a member's machine.
+func limitReplayMemory() {
+	debug.SetMemoryLimit(int64(limits.For(limits.ReadMachine(".")).Heap))
+	memory.PaceCollector()
+}
+
+func describeReplaying(p replay.Progress) string {
+	if p.At.Index <= p.Base.Index {
+		return fmt.Sprintf("Loading the snapshot of %v", p.At)
+	}
+	return fmt.Sprintf("Replaying the log: %d%%, at %v", 100*(p.At.Index-p.Base.Index)/(p.End-p.Base.Index), p.At)
+}
+
 // showReplay shows the progress that is passed to update: on a terminal's status line, or else in occasional messages.
-func showReplay(ctx context.Context, cmd *cli.Command) (update func(replay.Progress), stop func()) {
+func showReplay(ctx context.Context, cmd *cli.Command, describe func(replay.Progress) string) (update func(replay.Progress), stop func()) {
 	var line atomic.Value
 	line.Store("")
 	stop = showStatusLine(ctx, cmd, func(context.Context) string { return line.Load().(string) })
 	hasStatusLine := isTerminal(unescaped(cmd.Root().ErrWriter))
 	var logged time.Time
 	return func(p replay.Progress) {
-		text := fmt.Sprintf("Loading the snapshot of %v", p.At)
-		if p.At.Index > p.Base.Index {
-			text = fmt.Sprintf("Replaying the log: %d%%, at %v", 100*(p.At.Index-p.Base.Index)/(p.End-p.Base.Index), p.At)
-		}
+		text := describe(p)
 		line.Store(text)
 		if !hasStatusLine && time.Since(logged) >= loggedProgressInterval {
 			logged = time.Now()
@@ -171,8 +193,8 @@ func (l *backupLocation) explain(err error) error {
 		advice = "specify the cluster's --snapshot-location, or a copy of it"
 	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
 		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
-	case errors.Is(err, kernel.ErrNewerVersion): // the nearest point would lose writes that are recoverable
-		advice = adviceNewerBinary
+	case mayBeIntact(err) || errors.As(err, new(keyFileError)):
+		advice = l.accessAdvice(err, advice)
 	case errors.As(err, &unrecoverable):
 		advice = l.nearestAdvice(unrecoverable)
 		if unrecoverable.Cause == nil {
@@ -186,6 +208,22 @@ func (l *backupLocation) explain(err error) error {
 	return codedError{error: commandError(program.CommandName(l.cmd), l.name, err, advice), code: code}
 }
 
+// mayBeIntact reports whether other credentials, keys or a newer binary may read a file that has failed.
+func mayBeIntact(err error) bool {
+	return replay.IsAccessError(err) || errors.Is(err, kernel.ErrNewerVersion)
+}
+
+// accessAdvice returns how to read files that may be intact, and otherwise for any other error.
+func (l *backupLocation) accessAdvice(err error, otherwise string) string {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fileAdvice(l.name, "run the command as a user who can read the location and its files")
+	case errors.Is(err, kernel.ErrNewerVersion):
+		return adviceNewerBinary
+	}
+	return keyAdvice(err, otherwise)
+}
+
 // nearestAdvice suggests the flags that select the nearest recoverable points. It prefers their times, because v2 writes do
 // not change the revision.
 func (l *backupLocation) nearestAdvice(failure *replay.UnrecoverableError) string {
@@ -196,7 +234,7 @@ func (l *backupLocation) nearestAdvice(failure *replay.UnrecoverableError) strin
 		case failure.Target.Revision != 0:
 			values = append(values, fmt.Sprint(p.Revision))
 		default:
-			values = append(values, replay.Target{Time: p.Time}.String())
+			values = append(values, replay.FormatTime(p.Time))
 		}
 	}
 	return l.suggest(values)

@@ -22,6 +22,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/node/gossip"
+	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -59,7 +60,10 @@ func nodeCommands() []*cli.Command {
 		},
 	}, {
 		Name: "keygen", Category: cmdline.CategoryLocal, Action: keygen,
-		Usage: `generate a key for "agent --encrypt"`,
+		Usage: `generate a key for "agent --encrypt", or for the backup`,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "snapshot", Usage: "generate a key for --snapshot-key-file, in the format of age", Local: true},
+		},
 	}}
 }
 
@@ -274,8 +278,19 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 }
 
 func keygen(_ context.Context, cmd *cli.Command) error {
+	generate := generatePeerKey
+	if cmd.Bool("snapshot") {
+		generate = replay.GenerateKey
+	}
+	key, err := generate()
+	if err != nil {
+		return err
+	}
+	return printTextOrJSON(cmd, map[string]string{"key": key}, key+"\n")
+}
+
+func generatePeerKey() (string, error) {
 	key := make([]byte, gossip.KeyBytes)
-	_, _ = rand.Read(key) // never fails
-	text := base64.StdEncoding.EncodeToString(key)
-	return printTextOrJSON(cmd, map[string]string{"key": text}, text+"\n")
+	_, err := rand.Read(key)
+	return base64.StdEncoding.EncodeToString(key), err
 }

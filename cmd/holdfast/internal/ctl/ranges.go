@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"holdfast/node/replay"
 )
@@ -43,4 +44,12 @@ func describeRanges(lineage string, ranges []replay.Range, end replay.Point) str
 		}
 	}
 	return text.String()
+}
+
+// describeAge returns a sentence with the age of a backup's end. A former leader's directory would otherwise look current.
+func describeAge(age time.Duration) string {
+	if age = age.Truncate(time.Second); age < 0 {
+		return fmt.Sprintf("The backup ends %v in the future, so a clock is wrong.", -age)
+	}
+	return fmt.Sprintf("The backup ends %v ago.", age)
 }

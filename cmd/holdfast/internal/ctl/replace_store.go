@@ -143,7 +143,7 @@ func (r *replacement) saveToLocation(ctx context.Context) string {
 func (r *replacement) canRead(ctx context.Context, name string) bool {
 	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
 	defer stopProgress()
-	file, err := openSeekable(ctx, r.cmd, name)
+	file, err := openDecrypted(ctx, r.cmd, name)
 	if err != nil {
 		return false
 	}
@@ -187,7 +187,7 @@ func (r *replacement) undoCommand() (command, advice string) {
 	before := r.current.Access
 	after := before.Restore(r.incoming.Access)
 	base := "holdfast --endpoints " + render.ShellWord(strings.Join(r.client.Endpoints(), ",")) + tlsFlags(r.cmd)
-	restore := " snapshot restore " + render.ShellWord(r.saved)
+	restore := " snapshot restore" + fileFlag(r.cmd, keyFileFlagName) + " " + render.ShellWord(r.saved)
 	if !after.Enabled {
 		return base + restore, ""
 	}

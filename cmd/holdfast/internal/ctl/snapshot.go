@@ -36,8 +36,8 @@ func snapshotCommand() *cli.Command {
 			{
 				Name: "save", Usage: "save a snapshot of the store, or of any moment in its backup",
 				ArgsUsage: "FILE",
-				Description: "The snapshot contains all keys and values, and is readable only by its owner. An existing\n" +
-					"FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
+				Description: "The snapshot contains all keys and values, and is readable only by its owner. It is not encrypted.\n" +
+					"An existing FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
 					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
 					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.\n\n" +
 					"With --from, the snapshot is rebuilt from the files in a cluster's --snapshot-location, and no\n" +
@@ -53,7 +53,7 @@ func snapshotCommand() *cli.Command {
 						Local: true,
 					},
 				),
-				Action: bySource(snapshotSave, snapshotRebuild),
+				Action: bySource(snapshotSave, snapshotRebuild, "at", keyFileFlagName),
 			},
 			{
 				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",
@@ -64,11 +64,16 @@ func snapshotCommand() *cli.Command {
 			snapshotRestoreCommand(),
 			snapshotListCommand(),
 			{
-				Name: "inspect", Aliases: []string{"status"}, Usage: "verify a snapshot and summarize its contents",
-				ArgsUsage: "FILE",
+				Name: "inspect", Aliases: []string{"status"}, Usage: "verify and summarize a snapshot, or a whole backup",
+				ArgsUsage: "[FILE]",
 				Description: "The summary includes the memory and the size of the file system that each member needs to hold\nthe data at less than 80% of its capacity.\n\n" +
-					"FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.",
-				Action: snapshotInspect,
+					"FILE may be s3://bucket/key, or - for standard input. It may also be an etcd snapshot, which is\ndescribed as it would be restored.\n\n" +
+					"With --from, the command reads every snapshot and log file in a cluster's --snapshot-location,\n" +
+					"replays the log, and compares the hashes. It prints what can be recovered from each lineage, and\n" +
+					"the age of its end. The exit code is 1 if a file is bad, or if there is a gap inside the log.\n" +
+					"The command changes nothing, and needs no cluster, but as much memory as a member.",
+				Flags:  locationFlags(),
+				Action: bySource(snapshotInspect, snapshotVerify),
 			},
 		},
 	}
@@ -156,6 +161,11 @@ func saveAdvice(err error, writeFailed bool) string {
 // adviceNewerBinary is the advice for a file that a later release wrote.
 const adviceNewerBinary = "upgrade this holdfast binary to the version that created the file"
 
+// snapshotFileAdvice returns the advice for a snapshot that cannot be opened.
+func snapshotFileAdvice(name string, err error) string {
+	return keyAdvice(err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
+}
+
 // snapshotInspect implements "snapshot inspect".
 func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "FILE")
@@ -168,7 +178,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
 		return commandError("snapshot inspect", args[0], stripPath(err),
-			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+			snapshotFileAdvice(args[0], err))
 	}
 	defer file.Close()
 	meta, info, err := archive.Verify(file)
@@ -176,6 +186,8 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		advice := `do not restore this file; use an intact file created by "holdfast snapshot save"`
 		if errors.Is(err, kernel.ErrNewerVersion) {
 			advice = adviceNewerBinary
+		} else if errors.Is(err, syscall.EISDIR) {
+			advice = "to verify a whole backup, specify it with --from"
 		}
 		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}
@@ -297,6 +309,7 @@ func snapshotListCommand() *cli.Command {
 			"names of the files, and does not verify them. In a gap, the log was off, has expired or is missing.\n\n" +
 			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +
 			"cluster. Such snapshots are never deleted automatically.",
+		Flags: []cli.Flag{keyFileFlag()}, // the names are not encrypted, but scripts pass the same flags to each command
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Present() {
 				return snapshotListLocation(ctx, cmd)

@@ -72,6 +72,9 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 
+	if cmd.String(keyFileFlagName) != "" {
+		cmdline.Note(cmd, "Unlike the backup, the saved snapshot is not encrypted.")
+	}
 	if result.Point.Revision < target.Revision {
 		cmdline.Warn(cmd, "the snapshot has revision %d, because the next log entry advanced the store past revision %d in one step; "+
 			"that entry holds concurrent writes or a restore, and cannot be split", result.Point.Revision, target.Revision)
@@ -92,13 +95,21 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(messages, struct {
 			archive.Meta
-			Revision      int64
-			Lineage, Base string
-			Entries       uint64
-		}{Meta: meta, Revision: result.Point.Revision, Lineage: from.lineage.Name, Base: result.Base.Name(), Entries: result.Entries})
+			Revision         int64
+			Lineage, Base    string
+			Entries          uint64
+			BackupAgeSeconds int64
+		}{
+			Meta:             meta,
+			Revision:         result.Point.Revision,
+			Lineage:          from.lineage.Name,
+			Base:             result.Base.Name(),
+			Entries:          result.Entries,
+			BackupAgeSeconds: int64(from.age().Seconds()),
+		})
 	}
-	return write(messages, fmt.Appendf(nil, "Saved and verified snapshot at %v of lineage %s\nLog entries replayed: %d, after %s\n",
-		result.Point, from.lineage.Name, result.Entries, result.Base.Name()))
+	return write(messages, fmt.Appendf(nil, "Saved and verified snapshot at %v of lineage %s\nLog entries replayed: %d, after %s\n%s\n",
+		result.Point, from.lineage.Name, result.Entries, result.Base.Name(), describeAge(from.age())))
 }
 
 // rebuildTarget parses --at.

@@ -38,6 +38,7 @@ func snapshotRestoreCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 			noSaveFlag(),
+			keyFileFlag(),
 		}, offlineRestoreFlags()...),
 		Action: snapshotRestore,
 	}
@@ -69,7 +70,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
 		return commandError("snapshot restore", args[0], stripPath(err),
-			"nothing was changed; "+fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+			"nothing was changed; "+snapshotFileAdvice(args[0], err))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
@@ -136,7 +137,7 @@ func confirmRestore(
 	endpoints := strings.Join(c.Endpoints(), ",")
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
 		endpoints, lost, incoming.Keys.Count+incoming.V3Keys.Count, file)
-	retry := newCommandLine(cmd, "snapshot restore").enable("yes").copy("no-save").keys(file, false /* isPrefix */)
+	retry := newCommandLine(cmd, "snapshot restore").enable("yes").copy("no-save", keyFileFlagName).keys(file, false /* isPrefix */)
 	if err := confirm(ctx, cmd, question, retry.String()); err != nil {
 		return nil, fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", endpoints, lost, err)
 	}

@@ -92,7 +92,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 	if err != nil {
 		return commandError("snapshot restore", name, stripPath(err),
-			restoreAdvice(err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`)))
+			restoreAdvice(err, snapshotFileAdvice(name, err)))
 	}
 
 	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there

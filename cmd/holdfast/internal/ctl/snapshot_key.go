@@ -1,0 +1,110 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/node/archive"
+	"holdfast/node/replay"
+
+	"github.com/urfave/cli/v3"
+)
+
+const (
+	keyFileFlagName = "snapshot-key-file"
+	// maxNamedKeyErrors is the number of files with the same key error above which they share one line.
+	maxNamedKeyErrors = 3
+)
+
+// keyFileFlag returns the flag of the commands that read a backup or a snapshot.
+func keyFileFlag() cli.Flag {
+	return &cli.StringFlag{
+		Name:      keyFileFlagName,
+		Usage:     "`FILE` containing the keys that decrypt the backup",
+		Sources:   cli.EnvVars(cmdline.EnvName(keyFileFlagName)),
+		TakesFile: true,
+		Local:     true,
+	}
+}
+
+// keyFileError is an error of the key file itself.
+type keyFileError struct{ error }
+
+// snapshotKeys reads the file of the keyFileFlag. The result is zero if the flag is not set.
+func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
+	path := cmd.String(keyFileFlagName)
+	if path == "" {
+		return replay.Keys{}, nil
+	}
+	keys, err := replay.ReadKeys(path)
+	if err != nil {
+		return keys, keyFileError{error: err}
+	}
+	return keys, nil
+}
+
+// keyAdvice returns the advice for an error that concerns the keys, and otherwise for any other error.
+func keyAdvice(err error, otherwise string) string {
+	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
+	switch {
+	case errors.Is(err, replay.ErrNotEncrypted):
+		return "unset " + setting + " only if the cluster did not encrypt this backup, because the file may otherwise be forged"
+	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
+		return "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
+	}
+	return otherwise
+}
+
+// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. It accepts other files
+// even if there are keys, because "snapshot save" does not encrypt its output.
+func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	file, err := openSeekable(ctx, cmd, name)
+	if err != nil {
+		return nil, err
+	}
+	start := make([]byte, len(archive.EncryptedPrefix))
+	if _, err := file.ReadAt(start, 0); err != nil || string(start) != archive.EncryptedPrefix {
+		return file, nil // a read error recurs for the caller
+	}
+	defer file.Close()
+	keys, err := snapshotKeys(cmd)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := keys.Decrypt(ctx, file)
+	if err != nil {
+		return nil, err
+	}
+	decrypted, err := copyToTemporary(plain)
+	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, replay.ErrDamaged) {
+		// Do not wrap, because callers strip the context from a PathError.
+		return nil, fmt.Errorf("decrypt to %s: %v", os.TempDir(), stripPath(err))
+	}
+	return decrypted, err
+}
+
+// describeFileErrors returns a line for each error, except that many files with the same key error share a line.
+func describeFileErrors(failures []error) (lines []string) {
+	counts := map[replay.KeyError]int{}
+	for _, err := range failures {
+		if cause, ok := errors.AsType[replay.KeyError](err); ok {
+			counts[cause]++
+		}
+	}
+	described := map[replay.KeyError]bool{}
+	for _, err := range failures {
+		cause, _ := errors.AsType[replay.KeyError](err)
+		switch {
+		case counts[cause] <= maxNamedKeyErrors:
+			lines = append(lines, err.Error())
+		case !described[cause]:
+			described[cause] = true
+			lines = append(lines, fmt.Sprintf("%d files with the same error, beginning with %v", counts[cause], err))
+		}
+	}
+	return lines
+}
