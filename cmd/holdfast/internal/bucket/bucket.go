@@ -87,7 +87,7 @@ func (secret Secret) open(ctx context.Context, bucket, path string, dial dialFun
 	if err != nil {
 		return nil, err
 	}
-	creds, secretValues, err := secret.credentials(ctx, settings.roleARN)
+	creds, secretValues, err := secret.credentials(ctx, settings)
 	if err != nil {
 		return nil, err
 	}

@@ -11,10 +11,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
@@ -384,10 +387,55 @@ func TestIncompleteCredentialsSendNoRequest(t *testing.T) {
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 		_, err := fromEnvironment.Open(t.Context(), testBucket, "")
 		assert.EqualError(t, err, "credentials: secret aws.access_key_id is set, but aws.secret_access_key is missing; "+
-			"run 'holdfast secrets set aws.secret_access_key', or set AWS_SECRET_ACCESS_KEY in the node's environment")
+			"set AWS_SECRET_ACCESS_KEY in the environment")
 		t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 		t.Setenv("AWS_ACCESS_KEY_ID", "")
 		_, err = fromEnvironment.Open(t.Context(), testBucket, "")
 		assert.ErrorContains(t, err, "but aws.access_key_id is missing; ")
 	})
+}
+
+// slowBody is a request body that arrives in small pieces, each before the stall timeout.
+type slowBody struct{ io.ReadCloser }
+
+func (b slowBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p[:min(len(p), 4096)])
+	time.Sleep(time.Duration(n) * stallTimeout / (2 * transporttest.BufferSize))
+	return n, err
+}
+
+func TestUploadMayTakeLongerThanStallTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		s.setFault(func(_ http.ResponseWriter, r *http.Request, number int) bool {
+			assert.Equal(t, 1, number, "%s %s was repeated", r.Method, r.URL)
+			r.Body = slowBody{ReadCloser: r.Body}
+			return false
+		})
+		require.NoError(t, s.mustOpen(t, "").Create(t.Context(), "f", writing(make([]byte, partBytes-1))))
+	})
+}
+
+func TestWebIdentityUsesConfiguredEndpoint(t *testing.T) {
+	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, "token", r.FormValue("WebIdentityToken"))
+		_, err := io.WriteString(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
+<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>temporary</AccessKeyId></Credentials></AssumeRoleWithWebIdentityResult>
+</AssumeRoleWithWebIdentityResponse>`)
+		assert.NoError(t, err)
+	}))
+	defer sts.Close()
+	token := filepath.Join(t.TempDir(), "token")
+	require.NoError(t, os.WriteFile(token, []byte("token"), 0o600))
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", token)
+	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", token+".missing")
+	t.Setenv("AWS_PROFILE", "")
+	s, err := readSettings()
+	require.NoError(t, err)
+	role, err := ambientCredentials(t.Context(), s)
+	require.NoError(t, err)
+	keys, err := role.GetWithContext(nil)
+	require.NoError(t, err)
+	assert.Equal(t, "temporary", keys.AccessKeyID)
 }

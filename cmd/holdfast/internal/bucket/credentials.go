@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -35,7 +36,7 @@ const (
 // credentials returns the bucket credentials from the secrets, the AWS credentials file or the instance role, in that
 // order, along with the values to redact from errors. It fails if a stored secret cannot be read.
 func (secret Secret) credentials(
-	ctx context.Context, roleARN string,
+	ctx context.Context, s settings,
 ) (_ *credentials.Credentials, values redactor, err error) {
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
@@ -56,11 +57,11 @@ func (secret Secret) credentials(
 	case found[secretAccessKey] != "":
 		return nil, nil, errIncompleteCredentials(accessKeyID, secretAccessKey)
 	}
-	if roleARN != "" {
+	if s.roleARN != "" {
 		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"",
 			profileName())
 	}
-	ambient, err := ambientCredentials(ctx)
+	ambient, err := ambientCredentials(ctx, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("credentials: %w", err)
 	}
@@ -70,11 +71,18 @@ func (secret Secret) credentials(
 
 // ambientCredentials returns the credentials of the profile or, failing that, the instance role. Like the AWS tools, it
 // never falls back to anonymous access, and fails if an explicitly selected profile is unusable.
-func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
+func ambientCredentials(ctx context.Context, s settings) (*credentials.Credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	roleEndpoint := ""
+	// Without a web identity, the library would use the endpoint as that of the metadata service.
+	if s.stsEndpoint != "" && os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "" {
+		roleEndpoint = s.stsEndpoint
+		transport.TLSClientConfig = &tls.Config{RootCAs: s.rootCAs}
+	}
 	lookup := &credentials.CredContext{
-		Client:  &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
+		Client:  &http.Client{Transport: transport},
 		Context: ctx,
 	}
 	profile := credentials.NewFileAWSCredentials("", profileName())
@@ -87,7 +95,7 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	}
 	roleErr := errors.New("AWS_EC2_METADATA_DISABLED is set")
 	if canLookUpRole() {
-		role := credentials.NewIAM("")
+		role := credentials.NewIAM(roleEndpoint)
 		if _, roleErr = role.GetWithContext(lookup); roleErr == nil {
 			return role, nil
 		}
@@ -110,6 +118,6 @@ func canLookUpRole() bool {
 }
 
 func errIncompleteCredentials(missing, present string) error {
-	return fmt.Errorf("credentials: secret %s is set, but %s is missing; run 'holdfast secrets set %s', or set %s in the node's environment",
-		present, missing, missing, keystore.EnvironmentName(missing))
+	return fmt.Errorf("credentials: secret %s is set, but %s is missing; set %s in the environment",
+		present, missing, keystore.EnvironmentName(missing))
 }

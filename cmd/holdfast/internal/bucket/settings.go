@@ -18,11 +18,12 @@ const amazon = "https://s3.amazonaws.com"
 
 // settings holds the AWS settings, other than credentials, from the environment and the configuration file.
 type settings struct {
-	endpoint *url.URL
-	region   string
-	lookup   minio.BucketLookupType
-	rootCAs  *x509.CertPool // nil means the system's CAs
-	roleARN  string         // the profile's role_arn
+	endpoint    *url.URL
+	stsEndpoint string // exchanges a web identity for credentials; "" means AWS
+	region      string
+	lookup      minio.BucketLookupType
+	rootCAs     *x509.CertPool // nil means the system's CAs
+	roleARN     string         // the profile's role_arn
 }
 
 // readSettings reads the AWS settings. Environment variables take precedence over the profile.
@@ -44,6 +45,8 @@ func readSettings() (s settings, err error) {
 		fromProfile("ignore_configured_endpoint_urls"))
 	if strings.EqualFold(ignoreEndpoint, "true") {
 		endpoint = amazon
+	} else {
+		s.stsEndpoint = os.Getenv("AWS_ENDPOINT_URL_STS")
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil || !isEndpoint(u) {
