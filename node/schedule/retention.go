@@ -21,6 +21,9 @@ import (
 // maxLogAge is how long log files are kept if snapshots are kept for longer. It bounds the time for a listing.
 const maxLogAge = 7 * 24 * time.Hour
 
+// freeShareDivisor gives the fraction of another file system that evictForOthers keeps free.
+const freeShareDivisor = 5
+
 // retention returns the largest retention count of any member, because the members may share the location.
 func (s *Schedule) retention() int {
 	retain := cmp.Or(s.cfg.Retain, health.RetainAll)
@@ -42,6 +45,22 @@ func expendable(found []replay.Snapshot, keep int) []replay.Snapshot {
 	return slices.DeleteFunc(slices.Clone(found), func(s replay.Snapshot) bool {
 		return s.Kind == replay.BeforeRestore && time.Since(s.Time) < undoPeriod
 	})
+}
+
+// expired returns the expendable snapshots that are also older than keep intervals, so that snapshots that are saved on request
+// do not shorten the period that can be recovered. A snapshot whose time is in the future expires with the next one.
+func expired(found []replay.Snapshot, keep int, interval time.Duration, now time.Time) (old []replay.Snapshot) {
+	var age time.Duration
+	for _, s := range slices.Backward(expendable(found, keep)) {
+		if !s.Time.After(now) {
+			age = now.Sub(s.Time)
+		}
+		if age/time.Duration(keep) >= interval { // the product could overflow
+			old = append(old, s)
+		}
+	}
+	slices.Reverse(old)
+	return old
 }
 
 // logStart returns the index of the oldest snapshot whose log files are kept, or 0 if there are no snapshots. That is the
@@ -77,6 +96,7 @@ func snapshotFiles(snapshots []replay.Snapshot) (files []file) {
 
 // logFiles returns the log files that end at or before an index, in the order in which to delete them. The files of the
 // oldest base come first. Among them the newest comes first, so that the remaining ones stay usable.
+// [replay.Reader.Verify] relies on this order to distinguish pruning from a loss.
 func logFiles(l *replay.Lineage, upTo kernel.LogIndex) (files []file) {
 	bases := l.Snapshots
 	groupStart := 0
@@ -104,7 +124,7 @@ func olderLogFiles(l *replay.Lineage) []file {
 	return logFiles(l, l.Snapshots[len(l.Snapshots)-1].Index)
 }
 
-// prune deletes the snapshots beyond the retention count, and then the log files that no remaining snapshot needs. It ignores
+// prune deletes the expired snapshots, and then the log files that no remaining snapshot needs. It ignores
 // snapshots that follow newest, which may not have been verified yet.
 func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest replay.Snapshot) error {
 	found, err := s.listOwn(ctx, storage)
@@ -122,7 +142,7 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest rep
 	}
 	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return saved.Compare(newest.Point) > 0 })
 	removed := map[replay.Snapshot]bool{}
-	for _, saved := range expendable(found.Snapshots, s.retention()) {
+	for _, saved := range expired(found.Snapshots, s.retention(), s.interval(), time.Now()) {
 		removed[saved] = remove(saved.Name())
 	}
 	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return removed[saved] })
@@ -130,7 +150,10 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest rep
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		remove(f.name)
+		if !remove(f.name) && errors.Is(lastErr, fs.ErrPermission) && s.retention() >= health.RetainAll {
+			s.cfg.Log.InfoRecurring("keeping the old log files in "+s.cfg.Location+", because deletions are denied", lastErr)
+			return nil // the location is append-only
+		}
 	}
 	return lastErr
 }
@@ -145,6 +168,37 @@ func (s *Schedule) evictForLog(ctx context.Context) {
 		defer s.unlock()
 		s.evict(ctx, "the Raft log", s.evictable, enough)
 	}
+}
+
+// evictForOthers deletes log files from before the newest snapshot, so that the backup does not keep a file system other than
+// the member's full.
+func (s *Schedule) evictForOthers(ctx context.Context) {
+	free, size := s.replica.Disk().OtherFileSystem(s.cfg.Dir)
+	if free >= size/freeShareDivisor || s.lock(ctx) != nil {
+		return
+	}
+	defer s.unlock()
+	var excess []file
+	candidates := func(l *replay.Lineage) []file {
+		excess = excessLogFiles(l, free, size)
+		return excess
+	}
+	s.evict(ctx, "other programs", candidates, func(freed, _ int64) bool { return freed >= totalBytes(excess) })
+}
+
+// excessLogFiles returns the olderLogFiles to delete until a fifth of a file system is free, or as much as the backup uses.
+// The second limit keeps a small backup on a disk that other files have filled.
+func excessLogFiles(l *replay.Lineage, free, size int64) []file {
+	used := usedBytes(l)
+	files := olderLogFiles(l)
+	for i, f := range files {
+		if free >= min(size/freeShareDivisor, used) {
+			return files[:i]
+		}
+		free += f.bytes
+		used -= f.bytes
+	}
+	return files
 }
 
 // evictFor deletes old files if that lets the snapshot that write produces fit, and reports whether it deleted any.
@@ -223,8 +277,7 @@ func (s *Schedule) evict(ctx context.Context, purpose string, candidates func(*r
 		if err != nil {
 			return err
 		}
-		existing := totalBytes(snapshotFiles(found.Snapshots)) + totalBytes(allLogFiles(found))
-		return deleteOldest(candidates(found), existing, enough, func(f file) error {
+		return deleteOldest(candidates(found), usedBytes(found), enough, func(f file) error {
 			if err := storage.Remove(ctx, f.name); err != nil {
 				return err
 			}
@@ -263,6 +316,10 @@ func deleteOldest(candidates []file, existing int64, enough goal, remove func(fi
 		missing -= candidates[0].bytes
 	}
 	return lastErr
+}
+
+func usedBytes(l *replay.Lineage) int64 {
+	return totalBytes(snapshotFiles(l.Snapshots)) + totalBytes(allLogFiles(l))
 }
 
 func totalBytes(files []file) (bytes int64) {

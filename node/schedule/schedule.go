@@ -68,7 +68,7 @@ type Config struct {
 	Dir string
 	// Interval is the time between two snapshots, at least MinInterval.
 	Interval time.Duration
-	// Retain is the number of snapshots to keep. 0 keeps all.
+	// Retain is the number of snapshots to keep, and the number of intervals for which each is kept. 0 keeps all.
 	Retain int
 	// LogInterval is the time between two uploads of the log, at least MinInterval. 0 turns them off.
 	LogInterval time.Duration
@@ -231,6 +231,9 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.saveBaseIfNeeded(ctx)
 		case <-s.replica.Disk().Short():
 			s.evictForLog(ctx)
+		case <-s.uploader.usedDir:
+			s.saveBaseIfNeeded(ctx) // a deletion would postpone this until the next upload
+			s.evictForOthers(ctx)
 		}
 	}
 }

@@ -97,3 +97,43 @@ func TestSnapshotsAreDeletedEarlyOnlyIfThatHelps(t *testing.T) {
 		assert.Equal(t, tt.undeletable != "", err != nil, name)
 	}
 }
+
+func TestSnapshotsExpireByCountAndAge(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ageHours []time.Duration
+		want     []kernel.LogIndex
+	}{
+		"scheduled":             {ageHours: []time.Duration{3, 2, 1, 0}, want: []kernel.LogIndex{0, 1}},
+		"many on request":       {ageHours: []time.Duration{2, 1, 0, 0, 0}, want: []kernel.LogIndex{0}},
+		"after a long downtime": {ageHours: []time.Duration{99, 98, 0}, want: []kernel.LogIndex{0}},
+		"one clock was ahead":   {ageHours: []time.Duration{-99, 2, -99, 1, 0}, want: []kernel.LogIndex{0, 1}},
+		"one clock was behind":  {ageHours: []time.Duration{1, 99, 0, 0}, want: []kernel.LogIndex{1}},
+	} {
+		var found []replay.Snapshot
+		for i, age := range tt.ageHours {
+			found = append(found, snapshot(kernel.LogIndex(i), replay.Regular, age*time.Hour))
+		}
+		var got []kernel.LogIndex
+		for _, saved := range expired(found, 2, time.Hour, time.Now()) {
+			got = append(got, saved.Index)
+		}
+		assert.Equal(t, tt.want, got, name)
+	}
+}
+
+func TestOlderLogFilesLeaveSpaceForOtherPrograms(t *testing.T) {
+	// The backup uses 100 bytes, of which 40 precede the newest snapshot.
+	l := &replay.Lineage{Snapshots: []replay.Snapshot{snapshot(0, replay.Regular, 0), snapshot(4, replay.Regular, 0)}}
+	for index := kernel.LogIndex(1); index <= 10; index++ {
+		l.Logs = append(l.Logs, replay.LogFile{First: index, Last: replay.Point{Index: index}, Bytes: 10})
+	}
+	for name, tt := range map[string]struct{ free, size, want int64 }{
+		"a fifth is free":                {free: 40, size: 200, want: 0},
+		"until a fifth is free":          {free: 25, size: 200, want: 20},
+		"other files fill the disk":      {free: 100, size: 9000, want: 0},
+		"until as much as it uses":       {free: 60, size: 9000, want: 20},
+		"not beyond the newest snapshot": {free: 0, size: 9000, want: 40},
+	} {
+		assert.Equal(t, tt.want, totalBytes(excessLogFiles(l, tt.free, tt.size)), name)
+	}
+}

@@ -50,6 +50,8 @@ type uploader struct {
 	schedule *Schedule
 	wake     chan struct{}
 	done     chan struct{}
+	// usedDir is signaled after each attempt to upload to a directory.
+	usedDir chan struct{}
 
 	// These fields are used only by run.
 	storage   backup.Storage  // nil if it is closed
@@ -70,7 +72,7 @@ type uploader struct {
 }
 
 func newUploader(s *Schedule) *uploader {
-	return &uploader{schedule: s, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	return &uploader{schedule: s, wake: make(chan struct{}, 1), done: make(chan struct{}), usedDir: make(chan struct{}, 1)}
 }
 
 // run uploads until stop is done, and then makes a last attempt. It returns early if the backup has stopped.
@@ -152,6 +154,7 @@ func (u *uploader) attempt(ctx context.Context) {
 	// Opening a bucket costs requests for credentials. An open directory could not be unmounted or replaced.
 	if cfg.Dir != "" {
 		u.closeStorage()
+		defer wait.Signal(u.usedDir)
 	}
 	var baselessEnd replay.Point
 	completeAt := u.completeAt

@@ -68,10 +68,10 @@ func (s *savingSnapshot) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// fileSystem is the identity of a file system, and the bytes that this user can still write to it.
+// fileSystem is the identity of a file system, its size, and the bytes that this user can still write to it.
 type fileSystem struct {
-	device uint64
-	free   int64
+	device     uint64
+	size, free int64
 }
 
 // sharesSpace reports whether a write to one file system uses the space of the other. The volumes of a ZFS pool, or a
@@ -161,6 +161,16 @@ func (d *DiskReserve) sharedFileSystem(dir string) (_ fileSystem, shared bool) {
 	}
 	target, known := readFileSystem(dir)
 	return log, known && target.sharesSpace(log)
+}
+
+// OtherFileSystem returns the free and the total bytes of the file system that contains dir. Both are 0 if they are unknown, or
+// if that is the log's file system.
+func (d *DiskReserve) OtherFileSystem(dir string) (free, size int64) {
+	if _, shared := d.sharedFileSystem(dir); shared {
+		return 0, 0
+	}
+	fs, _ := readFileSystem(dir)
+	return fs.free, fs.size
 }
 
 // leaves checks that writing this many bytes in dir leaves the reserve for a state free, or maxReserve if that is less.

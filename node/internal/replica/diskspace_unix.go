@@ -11,5 +11,5 @@ func readFileSystem(dir string) (_ fileSystem, known bool) {
 	if unix.Stat(dir, &stat) != nil || unix.Statfs(dir, &fs) != nil || fs.Blocks == 0 {
 		return fileSystem{}, false
 	}
-	return fileSystem{device: uint64(stat.Dev), free: int64(fs.Bavail) * int64(fs.Bsize)}, true
+	return fileSystem{device: uint64(stat.Dev), size: int64(fs.Blocks) * int64(fs.Bsize), free: int64(fs.Bavail) * int64(fs.Bsize)}, true
 }

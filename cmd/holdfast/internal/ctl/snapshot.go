@@ -57,8 +57,8 @@ func snapshotCommand() *cli.Command {
 			},
 			{
 				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",
-				Description: "The member at --endpoints writes the snapshot to its --snapshot-location, where it counts\n" +
-					"toward --snapshot-retain. To download a snapshot instead, use \"holdfast snapshot save\".",
+				Description: "The member at --endpoints writes the snapshot to its --snapshot-location, where it is kept as\n" +
+					"long as a scheduled one. To download a snapshot instead, use \"holdfast snapshot save\".",
 				Action: withClient(snapshotTake),
 			},
 			snapshotRestoreCommand(),

@@ -80,7 +80,7 @@ func scheduleFlags(b flagBuilder) []cli.Flag {
 			"`FILE` containing the keys that encrypt the backup in --snapshot-location; create one with \"holdfast keygen --snapshot\" (default: no encryption)"),
 		b.text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
 		b.text("snapshot-log-interval", "10s", "`INTERVAL` between uploads of the log to --snapshot-location; 0 saves only snapshots"),
-		b.number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
+		b.number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep, each for at least that many intervals; 0 keeps all"),
 	}
 }
 
