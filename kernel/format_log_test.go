@@ -87,6 +87,7 @@ func (g *goldenLog) addCluster() {
 		ID: 11, Capacity: Capacity{Memory: 70 << 20, Disk: 80 << 20}, QuotaBytes: 60 << 20, HistoryEvents: 303,
 		Retention:       Retention{Revisions: 304},
 		DeadServerAfter: 305, SnapshotInterval: 306, SnapshotRetain: 307, SnapshotLogInterval: 308,
+		SnapshotLocation: "s3://bucket/path", SnapshotEncrypted: true,
 	})
 	g.add(&PublishSettings{
 		ID: 11, Capacity: Capacity{Memory: 90 << 20, Disk: 80 << 20}, QuotaBytes: 60 << 20, HistoryEvents: 4,

@@ -35,6 +35,10 @@ type MemberSettings struct {
 	SnapshotRetain   int
 	// SnapshotLogInterval is the time between uploads of the log, or 0 if the member does not upload it.
 	SnapshotLogInterval clustertime.Time
+	// SnapshotLocation describes where the member saves its backup, in at most MaxNameBytes, or is "" if it has no schedule.
+	// SnapshotEncrypted reports whether it encrypts the files.
+	SnapshotLocation  string
+	SnapshotEncrypted bool
 }
 
 // Settings are the values that apply to the whole cluster. They change only at the end of an entry.
@@ -101,6 +105,8 @@ func (p *PublishSettings) fields(c *codec) {
 	number(c, &p.SnapshotInterval)
 	number(c, &p.SnapshotRetain)
 	number(c, &p.SnapshotLogInterval)
+	c.text("snapshot location", &p.SnapshotLocation, MaxNameBytes)
+	c.flags(&p.SnapshotEncrypted)
 	c.require(isQuota(p.Capacity.Memory) && isQuota(p.Capacity.Disk) && isQuota(p.QuotaBytes), "capacity or quota out of range")
 	c.require(MinHistoryEvents <= p.HistoryEvents && p.HistoryEvents <= MaxHistoryEvents, "length of the event history out of range")
 	c.require(p.Retention.valid(), "retention out of range")

@@ -88,6 +88,8 @@ func New(cfg Config) *Node {
 	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	if cfg.Schedule.Location != "" {
 		cfg.Schedule.Build = strings.TrimSpace(cfg.Build + " " + cfg.Revision)
+		cfg.SnapshotLocation = cfg.Schedule.PublishedLocation()
+		cfg.SnapshotEncrypted = cfg.Schedule.Keys != nil
 		cfg.SnapshotInterval = cfg.Schedule.Interval
 		cfg.SnapshotLogInterval = cfg.Schedule.LogInterval
 		cfg.SnapshotRetain = min(cmp.Or(cfg.Schedule.Retain, health.RetainAll), health.RetainAll)

@@ -44,6 +44,18 @@ var sharedFlags = []struct {
 		}
 		return time.Duration(m.DeadServerAfter).String()
 	}},
+	{name: "snapshot-location", outcome: "the leader's value applies", format: func(m *kernel.MemberSettings) string {
+		return cmp.Or(m.SnapshotLocation, "none")
+	}},
+	{name: "snapshot-key-file", outcome: "some leaders will not encrypt or continue the backup", format: func(m *kernel.MemberSettings) string {
+		switch {
+		case m.SnapshotLocation == "":
+			return ""
+		case m.SnapshotEncrypted:
+			return "set"
+		}
+		return "none"
+	}},
 	{name: "snapshot-interval", outcome: "the longest applies", format: func(m *kernel.MemberSettings) string {
 		if m.SnapshotInterval == 0 {
 			return ""

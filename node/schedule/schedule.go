@@ -3,6 +3,7 @@ package schedule
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -75,6 +76,20 @@ type Config struct {
 	// Build identifies this program in the log files. The node sets it.
 	Build string
 	Log   *logs.Logger
+}
+
+// PublishedLocation returns the text by which members compare their locations, in at most kernel.MaxNameBytes. All directories
+// are equal, because a path does not show whether the members share it.
+func (c *Config) PublishedLocation() string {
+	if c.Dir != "" {
+		return "a directory"
+	}
+	scheme, rest, _ := strings.Cut(c.Location, "://")
+	url := strings.ToLower(scheme) + "://" + strings.TrimRight(rest, "/")
+	if len(url) > kernel.MaxNameBytes {
+		return fmt.Sprintf("%.50s... with SHA-256 %.8x", url, sha256.Sum256([]byte(url)))
+	}
+	return url
 }
 
 // Schedule runs the backups of one member. It is safe for concurrent use.

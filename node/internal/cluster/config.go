@@ -97,6 +97,8 @@ type Config struct {
 	SnapshotInterval    time.Duration
 	SnapshotRetain      int
 	SnapshotLogInterval time.Duration
+	SnapshotLocation    string
+	SnapshotEncrypted   bool
 	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
 	// identity, directory, network, logger and persistence callbacks.
 	Replica replica.Config

@@ -32,6 +32,8 @@ func (c *Config) settings() kernel.MemberSettings {
 		SnapshotInterval:    clustertime.Time(c.SnapshotInterval),
 		SnapshotRetain:      c.SnapshotRetain,
 		SnapshotLogInterval: clustertime.Time(c.SnapshotLogInterval),
+		SnapshotLocation:    c.SnapshotLocation,
+		SnapshotEncrypted:   c.SnapshotEncrypted,
 	}
 }
 
