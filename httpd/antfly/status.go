@@ -38,13 +38,14 @@ type status struct {
 }
 
 type member struct {
-	Name    string             `json:"name"`
-	UID     uint64             `json:"uid"`
-	Address string             `json:"address"`
-	State   health.MemberState `json:"state"`
-	Leader  bool               `json:"leader"`
-	Voter   bool               `json:"voter"`
-	Learner bool               `json:"learner,omitempty"`
+	Name           string             `json:"name"`
+	UID            uint64             `json:"uid"`
+	Address        string             `json:"address"`
+	State          health.MemberState `json:"state"`
+	Leader         bool               `json:"leader"`
+	Voter          bool               `json:"voter"`
+	Learner        bool               `json:"learner,omitempty"`
+	DiskNearlyFull bool               `json:"disk_nearly_full,omitempty"`
 }
 
 // serveStatus serves GET /status. It responds with 200 in every state, because clients could not read "unhealthy" or
@@ -96,13 +97,14 @@ func newStatus(report health.Report, view *kernel.View, cluster transport.Cluste
 	}
 	for _, m := range report.Members {
 		response.Members = append(response.Members, member{
-			Name:    m.Name,
-			UID:     m.UID,
-			Address: m.Addr,
-			State:   m.State,
-			Leader:  m.Leader,
-			Voter:   m.Voter,
-			Learner: m.Learner,
+			Name:           m.Name,
+			UID:            m.UID,
+			Address:        m.Addr,
+			State:          m.State,
+			Leader:         m.Leader,
+			Voter:          m.Voter,
+			Learner:        m.Learner,
+			DiskNearlyFull: m.DiskNearlyFull,
 		})
 	}
 	return response

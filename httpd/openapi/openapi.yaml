@@ -2583,6 +2583,7 @@ components:
               leader: {type: boolean}
               voter: {type: boolean}
               learner: {type: boolean, description: Present if the member was added as a learner and has not been promoted.}
+              disk_nearly_full: {type: boolean, description: Present if the member has reported less free space than its log may need.}
         auth_enabled: {type: boolean}
         guest_access: {$ref: "#/components/schemas/GuestAccess"}
         swarm_mode: {type: boolean, description: Whether the cluster has exactly one voter.}

@@ -74,6 +74,8 @@ type Member struct {
 	// Learner is set if the member was added as a learner and has not been promoted. Any other member that is not a
 	// voter is still joining.
 	Learner bool `json:"learner,omitempty"`
+	// DiskNearlyFull is set if the member has recently reported [DiskNearlyFull].
+	DiskNearlyFull bool `json:"disk_nearly_full,omitempty"`
 	// Replication is nil unless the report comes from the leader and the member has responded to it.
 	Replication *Replication `json:"replication,omitempty"`
 }

@@ -29,6 +29,9 @@ const (
 	linkGrace = 3 * time.Second
 )
 
+// DiskNearlyFull begins the warning of a member whose free disk space is less than its log may need. Other members match this text.
+const DiskNearlyFull = "the disk is nearly full"
+
 // warning is a problem of one member.
 type warning struct {
 	Text string `json:"text"`
@@ -132,6 +135,7 @@ func (c *Checker) addWarnings(report *Report) {
 			continue
 		}
 		for _, w := range sent.warnings {
+			m.DiskNearlyFull = m.DiskNearlyFull || strings.HasPrefix(w.Text, DiskNearlyFull)
 			if time.Since(c.warnings.linkRestored[w.Peer]) < linkGrace {
 				continue // the peer has just started, and the sender's report may be older
 			}

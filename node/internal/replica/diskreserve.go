@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/node/health"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/wal"
@@ -279,14 +280,13 @@ func (d *DiskReserve) Short() <-chan struct{} { return d.foundShort }
 
 // poll compares the free space with the reserve.
 func (d *DiskReserve) poll() {
-	const problem = "the disk is nearly full"
 	err := d.Fits(d.cfg.Dir, 0)
 	d.short.Store(err != nil)
 	if err == nil {
-		d.cfg.Log.Resolve(problem)
+		d.cfg.Log.Resolve(health.DiskNearlyFull)
 		return
 	}
-	d.cfg.Log.WarnRecurring(problem, err)
+	d.cfg.Log.WarnRecurring(health.DiskNearlyFull, err)
 	wait.Signal(d.foundShort)
 }
 
@@ -294,8 +294,8 @@ func (d *DiskReserve) poll() {
 func (d *DiskReserve) Warnings() (list []string) {
 	if d.short.Load() {
 		list = append(list, fmt.Sprintf(
-			"the disk is nearly full: %s has less free space than the Raft log and its snapshots may need; delete other files on that file system, or enlarge it",
-			d.cfg.Dir))
+			"%s: %s has less free space than the Raft log and its snapshots may need; delete other files on that file system, or enlarge it",
+			health.DiskNearlyFull, d.cfg.Dir))
 	}
 	if file := d.rejected.Load(); file != nil && time.Since(file.at) < rejectionWarningTime {
 		list = append(list, fmt.Sprintf(

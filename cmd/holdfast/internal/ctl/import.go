@@ -89,6 +89,7 @@ func importCommand() *cli.Command {
 			&cli.StringFlag{Name: "prefix", Usage: "import only the keys that start with `PREFIX`", Local: true},
 			matchFlag(),
 			noSaveFlag(),
+			skipDiskCheckFlag(),
 			keyFileFlag(),
 			&cli.StringFlag{Name: "from", Usage: "client `URL` of an etcd member, in place of SOURCE", Local: true},
 		}, repairFlags(), keySpaceFlags("import"), sourceFlags()),
@@ -419,6 +420,10 @@ func (m *wholeImport) prepare(ctx context.Context, copied *migrate.Copy) (*kerne
 	if err != nil {
 		return nil, commandError("import", m.source, err,
 			`nothing was changed; reduce the data in the source, or raise an exceeded quota (see "holdfast quota get")`)
+	}
+	m.warn(warnings)
+	if warnings, err = checkDiskSpace(ctx, m.cmd, m.target); err != nil {
+		return nil, err
 	}
 	m.warn(warnings)
 

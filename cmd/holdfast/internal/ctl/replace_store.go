@@ -25,8 +25,10 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/archive"
+	"holdfast/node/health"
 	"holdfast/node/replay"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v3"
 )
 
@@ -38,6 +40,45 @@ const leaseWarning = "keys with a lease or a TTL are replaced too, and leases th
 // noSaveFlag returns the flag that [replacement.saveCurrent] reads.
 func noSaveFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "no-save", Usage: "replace the entire store without saving a snapshot of it first", Local: true}
+}
+
+// skipDiskCheckFlag returns the flag that [checkDiskSpace] reads.
+func skipDiskCheckFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "skip-disk-check", Usage: "replace the entire store even if full disks may cost the cluster its quorum", Local: true}
+}
+
+// checkDiskSpace returns a warning if members report a nearly full disk, because a restore passes through every member's log.
+// It returns an error instead if the other running voters are not a majority. Unknown disk space is never an error.
+func checkDiskSpace(ctx context.Context, cmd *cli.Command, c *client.Client) (warnings []string, _ error) {
+	cluster, err := decodeResponse[clusterStatus](c.Get(ctx, statusPath, nil))
+	if err != nil {
+		return []string{fmt.Sprintf("cannot check the members' disk space: %v", err)}, nil
+	}
+	var names []string
+	var voters, endangered, safe int
+	for _, m := range cluster.Members {
+		if m.DiskNearlyFull {
+			names = append(names, printableKey(m.Name))
+		}
+		if !m.Voter {
+			continue
+		}
+		voters++
+		if m.DiskNearlyFull {
+			endangered++
+		} else if m.State != string(health.MemberFailed) {
+			safe++
+		}
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	problem := fmt.Sprintf("the disk is nearly full on %s, and a member exits if the restored data fills its disk", english.WordSeries(names, "and"))
+	if endangered == 0 || safe > voters/2 || cmd.Bool("skip-disk-check") {
+		return []string{problem}, nil
+	}
+	return nil, commandError(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New(problem+", so the cluster could lose its quorum"),
+		`nothing was changed; free some disk space (see "holdfast status"), or use --skip-disk-check`)
 }
 
 // replacement replaces the whole store of a running cluster, for "snapshot restore" and "import".

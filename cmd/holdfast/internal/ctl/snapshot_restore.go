@@ -38,6 +38,7 @@ func snapshotRestoreCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
 			noSaveFlag(),
+			skipDiskCheckFlag(),
 			keyFileFlag(),
 		}, offlineRestoreFlags()...),
 		Action: snapshotRestore,
@@ -116,12 +117,15 @@ func confirmRestore(
 	case cmd.Bool("yes") && cmd.Bool("no-save"): // a damaged store must not prevent its own replacement
 		cmdline.Warn(cmd, `cannot read the current data: %v; "holdfast events" will show the effects on authentication and secrets`, err)
 		cmdline.Note(cmd, `The cluster keeps its quota; see "holdfast quota get".`)
-		return &replacement{cmd: cmd, client: c}, nil
+		return &replacement{cmd: cmd, client: c}, reportDiskSpace(ctx, cmd, c)
 	case errors.As(err, new(*client.UnreachableError)):
 		return nil, restoreError(c, err)
 	default:
 		cmdline.Warn(cmd, "cannot read the current data; to replace it without a preview or a copy, use --yes --no-save")
 		return nil, restoreError(c, err)
+	}
+	if err := reportDiskSpace(ctx, cmd, c); err != nil {
+		return nil, err
 	}
 	lost := describeContents(current)
 	r := &replacement{cmd: cmd, client: c, current: current.Credentials, incoming: incoming.Credentials, inUse: lost != ""}
@@ -137,11 +141,20 @@ func confirmRestore(
 	endpoints := strings.Join(c.Endpoints(), ",")
 	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
 		endpoints, lost, incoming.Keys.Count+incoming.V3Keys.Count, file)
-	retry := newCommandLine(cmd, "snapshot restore").enable("yes").copy("no-save", keyFileFlagName).keys(file, false /* isPrefix */)
+	retry := newCommandLine(cmd, "snapshot restore").enable("yes").copy("no-save", "skip-disk-check", keyFileFlagName).keys(file, false /* isPrefix */)
 	if err := confirm(ctx, cmd, question, retry.String()); err != nil {
 		return nil, fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", endpoints, lost, err)
 	}
 	return r, nil
+}
+
+// reportDiskSpace is like checkDiskSpace, but prints the warnings.
+func reportDiskSpace(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	warnings, err := checkDiskSpace(ctx, cmd, c)
+	for _, warning := range warnings {
+		cmdline.Warn(cmd, "warning: %s", warning)
+	}
+	return err
 }
 
 // describeContents summarizes the data that a restore would replace. It returns "" for an empty store.

@@ -65,7 +65,7 @@ func isOfflineRestore(cmd *cli.Command) bool {
 
 // restoreOffline creates one member of a new cluster from the snapshot in the named file.
 func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
-	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout", "yes", "no-save"); err != nil {
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout", "yes", "no-save", "skip-disk-check"); err != nil {
 		return err
 	}
 	if cmd.IsSet("data-dir") && cmd.String("data-dir") == "" {

@@ -67,13 +67,14 @@ type clusterStatus struct {
 	GuestAccess   guestAccess    `json:"guest_access"`
 	Backup        *health.Backup `json:"backup"`
 	Members       []struct {
-		Name    string `json:"name"`
-		UID     uint64 `json:"uid"`
-		Address string `json:"address"`
-		State   string `json:"state"`
-		Leader  bool   `json:"leader"`
-		Voter   bool   `json:"voter"`
-		Learner bool   `json:"learner"`
+		Name           string `json:"name"`
+		UID            uint64 `json:"uid"`
+		Address        string `json:"address"`
+		State          string `json:"state"`
+		Leader         bool   `json:"leader"`
+		Voter          bool   `json:"voter"`
+		Learner        bool   `json:"learner"`
+		DiskNearlyFull bool   `json:"disk_nearly_full"`
 	} `json:"members"`
 }
 
