@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,10 +39,12 @@ type backedUpCluster struct {
 	*clustertest.Cluster
 	t   *testing.T
 	dir string
+	// keys is what requireBackup reads with.
+	keys replay.Keys
 
-	fails, hangs, corrupts, losesResponses, listsLogSlowly atomic.Bool
-	failsToList, failsToRead, deniesReads                  atomic.Bool
-	listings                                               atomic.Int64
+	fails, hangs, corrupts, losesResponses, listsLogSlowly                 atomic.Bool
+	failsToList, failsToRead, deniesReads, deniesDeletions, rejectsUploads atomic.Bool
+	listings                                                               atomic.Int64
 }
 
 type faultyStorage struct {
@@ -54,6 +57,8 @@ func (s faultyStorage) Create(ctx context.Context, name string, write func(io.Wr
 	case s.faults.hangs.Load():
 		<-ctx.Done()
 		return ctx.Err()
+	case s.faults.rejectsUploads.Load():
+		return errors.New("injected failure")
 	case s.faults.corrupts.Swap(false):
 		write = func(io.Writer) error { return nil }
 	}
@@ -72,6 +77,13 @@ func (s faultyStorage) Open(ctx context.Context, name string) (io.ReadCloser, er
 		return nil, os.ErrPermission
 	}
 	return s.Storage.Open(ctx, name)
+}
+
+func (s faultyStorage) Remove(ctx context.Context, name string) error {
+	if s.faults.deniesDeletions.Load() {
+		return os.ErrPermission
+	}
+	return s.Storage.Remove(ctx, name)
 }
 
 func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
@@ -131,6 +143,8 @@ func (c *backedUpCluster) files(pattern string) []string {
 	return paths
 }
 
+func (c *backedUpCluster) allFiles() []string { return append(c.files("*"), c.files("*/*")...) }
+
 func (c *backedUpCluster) warnings() string { return strings.Join(c.Leader().Warnings(), "\n") }
 
 // requireBackup replays the whole backup, and checks the revision at its end and the number of its gaps.
@@ -139,6 +153,7 @@ func (c *backedUpCluster) requireBackup(revision int64, gaps int) {
 	storage, err := backup.OpenDirectory(c.dir, "")
 	require.NoError(c.t, err)
 	defer storage.Close()
+	storage = replay.WithKeys(storage, func() (replay.Keys, error) { return c.keys, nil })
 	catalog, err := replay.List(c.t.Context(), storage)
 	require.NoError(c.t, err)
 	reader := replay.Reader{Storage: storage, Lineage: catalog[len(catalog)-1]}
@@ -267,7 +282,7 @@ func TestLongOutagesLeaveGapsButKeepRetention(t *testing.T) {
 			require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 			require.NoError(t, os.Link(oldLog, path))
 		}
-		c.requireBackup(c.write(1, 10*time.Minute), 0)
+		c.requireBackup(c.write(1, 20*time.Minute), 0)
 		assert.Len(t, c.files("*.snap"), 2)
 		assert.NoFileExists(t, oldLog)
 		assert.Subset(t, c.files("log-*/*"), others)
@@ -392,8 +407,7 @@ func TestCloneStopsUsingLocationOfOriginal(t *testing.T) {
 					require.NoError(t, os.RemoveAll(original.files("log-*")[0]))
 					original.fails.Store(true)
 				}
-				allFiles := func() []string { return append(original.files("*"), original.files("*/*")...) }
-				files := allFiles()
+				files := original.allFiles()
 
 				clone.restart(func(s *schedule.Config) { s.LogInterval = row.logInterval })
 				clone.writeEntries(100) // the location is no longer ahead
@@ -409,7 +423,7 @@ func TestCloneStopsUsingLocationOfOriginal(t *testing.T) {
 					require.Len(t, n.Warnings(), 1)
 					assert.Regexp(t, "has stopped: .* new --snapshot-location", n.Warnings()[0])
 				}
-				require.Equal(t, files, allFiles())
+				require.Equal(t, files, original.allFiles())
 				original.fails.Store(false)
 				original.requireRunning()
 
@@ -566,5 +580,190 @@ func TestLogFilesNeverUseDiskReserve(t *testing.T) {
 		c.write(1, time.Minute)
 		assert.Equal(t, files, c.files("*/*"), "deleting them would not help")
 		assert.Contains(t, c.warnings(), "is behind: not enough disk space")
+	})
+}
+
+// The listing after a snapshot repairs gaps, so each upload is checked before the next one.
+func TestUploaderSkipsNoEntryThatLogStillHas(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 1, time.Hour)
+		requireNoSkip := func() {
+			c.requireBackup(c.write(1, logInterval), 0)
+			require.Empty(t, c.files("base-*"))
+		}
+		for _, fault := range []*atomic.Bool{&c.fails, &c.rejectsUploads, &c.failsToRead, &c.losesResponses, &c.corrupts} {
+			for _, failedUploads := range []int{1, 3} {
+				for range failedUploads {
+					fault.Store(true)
+					c.write(1, logInterval)
+				}
+				fault.Store(false)
+				requireNoSkip()
+			}
+		}
+		c.write(1, 0)
+		c.takeSnapshot()
+		requireNoSkip()
+	})
+}
+
+func TestRequestedSnapshotsDoNotShortenRetention(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 1, time.Minute)
+		first := c.files("*.snap")[0]
+		for range 3 {
+			c.write(1, 0)
+			c.takeSnapshot()
+		}
+		time.Sleep(time.Minute)
+		assert.FileExists(t, first)
+		time.Sleep(2 * time.Minute)
+		assert.Len(t, c.files("*.snap"), 2)
+	})
+}
+
+func TestMembersCompareLocationAndEncryption(t *testing.T) {
+	long := "s3://bucket/" + strings.Repeat("世", kernel.MaxNameBytes)
+	for name, tt := range map[string]struct {
+		first, second string
+		encrypted     bool
+		want          string
+	}{
+		"two spellings":   {first: "s3://bucket/prod", second: "S3://bucket/prod/", want: "^all 2 voters"},
+		"two directories": {first: "/a", second: "/b", want: "^all 2 voters"},
+		"one directory":   {first: "s3://bucket/prod", second: "/b", want: `disagree on --snapshot-location .*s3://bucket/prod, .*a directory`},
+		"one location":    {first: "/a", want: `disagree on --snapshot-location .*none`},
+		"long URLs":       {first: long + "a", second: long + "b", want: "disagree on --snapshot-location"},
+		"one key":         {first: "/a", second: "/a", encrypted: true, want: `disagree on --snapshot-key-file .*set, .*none`},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newBackedUp(t, 2, time.Hour, t.TempDir())
+			for i, location := range []string{tt.first, tt.second} {
+				c.Nodes[i].Config.Schedule.Location = location
+				if strings.Contains(location, "://") {
+					c.Nodes[i].Config.Schedule.Dir = ""
+				}
+			}
+			if tt.encrypted {
+				newKeyFile(t).use(&c.Nodes[0].Config.Schedule)
+			}
+			c.Start()
+			time.Sleep(5 * time.Second)
+			report := c.Leader().Health()
+			assert.Regexp(t, tt.want, report.Message(), name)
+		})
+	}
+}
+
+func TestDeniedDeletionsAreReportedUnlessAllSnapshotsAreKept(t *testing.T) {
+	for retain, want := range map[int]string{0: "^$", 99: "failed to delete"} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startBackedUp(t, 1, time.Hour)
+			c.writeEntries(1)
+			first := c.files("*.snap")[0]
+			c.takeSnapshot()
+			require.NoError(t, os.Remove(first)) // its log is now pruned, as it would be after a week
+			c.deniesDeletions.Store(true)
+			c.restart(func(s *schedule.Config) {
+				s.Dir = ""
+				s.Retain = retain
+				s.Interval = 5 * time.Second
+			})
+			assert.Regexp(t, want, c.warnings())
+		})
+	}
+}
+
+// keyFile is a file that initially holds one key.
+type keyFile struct {
+	t         *testing.T
+	path, key string
+}
+
+func newKeyFile(t *testing.T) keyFile {
+	key, err := replay.GenerateKey()
+	require.NoError(t, err)
+	f := keyFile{t: t, path: filepath.Join(t.TempDir(), "key"), key: key}
+	f.set(key)
+	return f
+}
+
+// set replaces the keys in the file, and returns them.
+func (f keyFile) set(lines ...string) replay.Keys {
+	require.NoError(f.t, os.WriteFile(f.path+".new", []byte(strings.Join(lines, "\n")), 0o600))
+	require.NoError(f.t, os.Rename(f.path+".new", f.path))
+	keys, err := replay.ReadKeys(f.path)
+	require.NoError(f.t, err)
+	return keys
+}
+
+// use configures a schedule with the file. The location counts as a bucket, which the uploader keeps open.
+func (f keyFile) use(s *schedule.Config) {
+	s.Keys = func() (replay.Keys, error) { return replay.ReadKeys(f.path) }
+	s.Dir = ""
+}
+
+func startEncrypted(t *testing.T) (*backedUpCluster, keyFile) {
+	c := newBackedUp(t, 1, time.Minute, t.TempDir())
+	file := newKeyFile(t)
+	file.use(&c.Nodes[0].Config.Schedule)
+	c.keys = file.set(file.key)
+	c.Start()
+	time.Sleep(2*logInterval + time.Millisecond)
+	return c, file
+}
+
+func TestRotationNeedsNoRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, file := startEncrypted(t)
+		next := newKeyFile(t)
+		c.keys = file.set(next.key, file.key)
+		c.requireRunning()
+		last, err := os.ReadFile(slices.Max(c.files("log-*/*")))
+		require.NoError(t, err)
+		_, err = next.set(next.key).Decrypt(t.Context(), bytes.NewReader(last))
+		require.NoError(t, err, "the next upload uses the new key")
+
+		time.Sleep(3 * time.Minute)
+		c.keys = file.set(next.key)
+		c.requireRunning()
+	})
+}
+
+func TestLeaderWithoutMatchingKeyChangesNothingAndCatchesUp(t *testing.T) {
+	for want, mistake := range map[string]func(*backedUpCluster, keyFile){
+		"the key is wrong":     func(c *backedUpCluster, f keyFile) { f.set(newKeyFile(c.t).key) },
+		"key file: open":       func(c *backedUpCluster, f keyFile) { require.NoError(c.t, os.Remove(f.path)) },
+		"no key was specified": func(c *backedUpCluster, _ keyFile) { c.restart(func(s *schedule.Config) { s.Keys = nil }) },
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			c, file := startEncrypted(t)
+			files := c.allFiles()
+			mistake(c, file)
+			c.write(1, 3*time.Minute)
+			assert.Regexp(t, "is behind: .*"+want, c.warnings())
+			c.failsToList.Store(true)
+			_, err := c.Leader().Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
+			assert.Error(t, err)
+			c.failsToList.Store(false)
+			assert.Equal(t, files, c.allFiles())
+
+			file.set(file.key)
+			c.restart(file.use)
+			c.requireRunning()
+		})
+	}
+}
+
+func TestCloneThatCannotDecryptNewerFilesStops(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		original, file := startEncrypted(t)
+		clone := original.clone(time.Second)
+		cloneFile := newKeyFile(t)
+		cloneFile.set(file.key)
+		file.set(newKeyFile(t).key, file.key)
+		original.writeEntries(50)
+		clone.restart(cloneFile.use)
+		assert.True(t, clone.Leader().Stats().BackupStopped)
 	})
 }

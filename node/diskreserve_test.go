@@ -58,6 +58,7 @@ func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 		time.Sleep(time.Minute)
 		require.Len(t, n.Warnings(), 1)
 		assert.Contains(t, n.Warnings()[0], "the disk is nearly full")
+		assert.True(t, n.Health().Members[0].DiskNearlyFull)
 
 		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "a", Location: "file://" + backups})
 		require.NoError(t, err)

@@ -189,7 +189,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 				"EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule",
 				"ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir",
 				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "BcryptCost", "MaxLearners",
-				"DisabledPaths", "EtcdWALDir", "settings",
+				"DisabledPaths", "EtcdWALDir", "SnapshotKeyFile", "settings",
 			}, field.Name) {
 			continue // used directly by run
 		}
