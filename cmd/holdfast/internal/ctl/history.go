@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -17,6 +16,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/kernel/repair"
 	"holdfast/node/changes"
+	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -189,7 +189,7 @@ func describeRevision(r inspect.Revision, oneKey bool) string {
 	var text strings.Builder
 	when := "unknown time"
 	if !r.Time.IsZero() {
-		when = r.Time.Local().Format(time.DateTime)
+		when = replay.FormatTime(r.Time.Local())
 	}
 	fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
 	if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {

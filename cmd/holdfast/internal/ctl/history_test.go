@@ -13,7 +13,8 @@ func TestMomentsAreInLocalTime(t *testing.T) {
 	now := time.Date(2026, 3, 1, 14, 10, 0, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
 		"42":                   "42",
-		"10m":                  "10m",
+		"10m":                  "10m0s",
+		"1d":                   "24h0m0s",
 		"14:05":                "2026-03-01T14:05:00+01:00",
 		"9:05:30.5":            "2026-03-01T09:05:30.5+01:00",
 		"23:50":                "2026-02-28T23:50:00+01:00",

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )
 
-const momentHelp = "WHEN is a revision, a duration such as 10m, or a local time such as 14:05, 14:05:30 or\n" +
+const momentHelp = "WHEN is a revision, a duration such as 10m or 1d, or a local time such as 14:05, 14:05:30 or\n" +
 	"\"2026-03-01 14:05\"."
 
 // maxSlowClock is how far a time of day must be ahead to mean yesterday, rather than a slow clock or a wrong time zone.
@@ -66,7 +67,8 @@ func readMoment(cmd *cli.Command, flag string) (string, error) {
 	// Go silently uses UTC if it cannot load TZ, as for the POSIX form "JST-9".
 	zone := os.Getenv("TZ")
 	unknownZone := time.Local.String() == "UTC" && !slices.Contains([]string{"", "UTC", "UTC0", ":UTC", "GMT0"}, zone)
-	if _, hasZone := parseZoned(text); unknownZone && !hasZone && moment != text {
+	_, isTime := parseZoned(moment)
+	if _, hasZone := parseZoned(text); unknownZone && isTime && !hasZone {
 		return "", program.Usage(cmd, "TZ=%s is not a known time zone, such as Asia/Tokyo; unset it, or specify a duration", zone)
 	}
 	return moment, nil
@@ -78,8 +80,8 @@ func parseMoment(text string, now time.Time) (string, error) {
 	if revision, err := strconv.ParseInt(text, 10, 64); err == nil && revision > 0 {
 		return text, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
-		return text, nil
+	if ago, err := cmdline.ParseDuration(text, 0); err == nil && ago > 0 {
+		return ago.String(), nil
 	}
 	if at, ok := parseZoned(text); ok {
 		return at.Format(time.RFC3339Nano), nil

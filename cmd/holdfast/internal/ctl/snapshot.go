@@ -118,7 +118,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 			Revision int64
 		}{Meta: meta, Revision: info.Revision})
 	}
-	text := fmt.Appendf(nil, "Saved and verified snapshot at revision %d\n", info.Revision)
+	text := fmt.Appendf(nil, "Saved and verified snapshot to index %d (v3 revision %d)\n", meta.Index, info.Revision)
 	if meta.Committed != 0 {
 		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n",
 			meta.Committed)
@@ -253,7 +253,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		{name: "Version", value: meta.Version},
 		{name: "StoreIndex", value: meta.StoreIndex},
 		{name: "ClusterID", value: meta.ClusterID},
-		{name: "Taken", value: meta.Time.UTC().Format(time.RFC3339)},
+		{name: "Taken", value: replay.FormatTime(meta.Time.UTC())},
 	}
 	if meta.Committed != 0 {
 		fields = append(fields, field{
@@ -370,7 +370,7 @@ func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Clie
 			lineage += " (other)"
 		}
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n",
-			s.Time.Local().Format(time.DateTime), lineage, s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
+			replay.FormatTime(s.Time.UTC()), lineage, s.Revision, formatSize(s.Bytes), members, printableKey(s.File))
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
 	return printTextOrJSON(cmd, list, text.String()+describeLocations(list))
@@ -405,11 +405,15 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	entries := []entry{}
 	var text bytes.Buffer
 	w := newTable(&text, listingColumnGap)
-	fmt.Fprintln(w, "MODIFIED\tBYTES\tFILE")
+	fmt.Fprintln(w, "TIME\tBYTES\tFILE")
 	for _, f := range files {
 		e := entry{File: strings.TrimSuffix(args[0], "/") + "/" + f.Name, Bytes: f.Size, Modified: f.Modified.UTC()}
 		entries = append(entries, e)
-		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
+		at := e.Modified
+		if s, ok := replay.ParseSnapshot(f.Name); ok {
+			at = s.Time // the file was written later, possibly after the end of the backup
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s\n", replay.FormatTime(at), e.Bytes, e.File)
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	if len(location.catalog) > 0 {

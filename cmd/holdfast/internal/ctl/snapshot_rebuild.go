@@ -108,8 +108,8 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 			BackupAgeSeconds: int64(from.age().Seconds()),
 		})
 	}
-	return write(messages, fmt.Appendf(nil, "Saved and verified snapshot at %v of lineage %s\nLog entries replayed: %d, after %s\n%s\n",
-		result.Point, from.lineage.Name, result.Entries, result.Base.Name(), describeAge(from.age())))
+	return write(messages, fmt.Appendf(nil, "Saved and verified snapshot at %v of lineage %s\nLog entries replayed: %d, up to index %d, after %s\n%s\n",
+		result.Point, from.lineage.Name, result.Entries, result.Point.Index, result.Base.Name(), describeAge(from.age())))
 }
 
 // rebuildTarget parses --at.
