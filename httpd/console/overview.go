@@ -75,6 +75,8 @@ type store struct {
 	Revision     int64     `json:"revision,string"`
 	LastBackup   time.Time `json:"last_backup,omitzero"`
 	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
+	// RecoverableUntil is the time of the last point that the continuous backup can recover, according to the leader.
+	RecoverableUntil time.Time `json:"recoverable_until,omitzero"`
 }
 
 func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
@@ -100,6 +102,9 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		stats := h.node.Stats()
 		response.Started = metrics.Started
 		response.Store = describeStore(&metrics, &stats)
+		if b := report.Backup; b != nil && len(b.Ranges) > 0 {
+			response.Store.RecoverableUntil = b.Ranges[len(b.Ranges)-1].Last.Time
+		}
 	}
 	response.Time = time.Now()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)

@@ -2320,6 +2320,7 @@ components:
             revision: {type: string, description: The v3 revision in decimal.}
             last_backup: {type: string, format: date-time}
             last_snapshot: {type: string, format: date-time}
+            recoverable_until: {type: string, format: date-time, description: The last point that the continuous backup can recover.}
     CallerPermissions:
       type: array
       items:

@@ -132,6 +132,7 @@ function Figures({ nodes }: { nodes?: Node[] }) {
   const { caller, ...overview } = useOverview();
   const store = overview.store!;
   const backups = [
+    ["Continuous backup", store.recoverable_until],
     ["Scheduled snapshot", store.last_snapshot],
     ["Table backup", store.last_backup],
   ];

@@ -53,6 +53,7 @@ export interface Store {
   revision: string;
   last_backup?: string;
   last_snapshot?: string;
+  recoverable_until?: string;
 }
 
 /** Removes the claims that an outdated overview cannot support. */
