@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
+	"holdfast/node/replay"
 )
 
 const (
@@ -88,18 +89,28 @@ func continuousBackup(limits backupLimits) func(context.Context, *runner) error 
 type backedUpStore struct {
 	*store
 	location string
+	keyFile  string
 	data     *dataset
 	writing  time.Duration // total time of the puts
 }
 
-// startWithBackup starts a cluster whose location is under dir, waits for its first snapshot, and creates the objects.
+// startWithBackup starts a cluster whose encrypted backup is under dir, waits for its first snapshot, and creates the objects.
 func (r *runner) startWithBackup(ctx context.Context, side int, dir string, flags ...string) (*backedUpStore, error) {
 	location := filepath.Join(dir, strconv.Itoa(side))
-	s, err := r.start(ctx, side, 3, append(flags, "--snapshot-location", location, "--snapshot-interval=24h")...)
+	keyFile := location + ".key"
+	key, err := replay.GenerateKey()
 	if err != nil {
 		return nil, err
 	}
-	b := &backedUpStore{store: s, location: location}
+	if err := os.WriteFile(keyFile, []byte(key), 0o600); err != nil {
+		return nil, err
+	}
+	flags = append(flags, "--snapshot-location", location, "--snapshot-key-file", keyFile, "--snapshot-interval=24h")
+	s, err := r.start(ctx, side, 3, flags...)
+	if err != nil {
+		return nil, err
+	}
+	b := &backedUpStore{store: s, location: location, keyFile: keyFile}
 	err = poll(ctx, func() (bool, error) {
 		snapshots, err := b.snapshots()
 		return len(snapshots) > 0, err
@@ -185,7 +196,8 @@ func (b *backedUpStore) finishBackup(ctx context.Context) error {
 // Linux reports at least the peak of the benchmark's own process, so the peak is meaningful only for a large store.
 func (b *backedUpStore) rebuild(ctx context.Context, revision int64) (elapsed time.Duration, peak int64, err error) {
 	file := filepath.Join(b.dir, "rebuilt.snap")
-	cmd := exec.CommandContext(ctx, b.Path, "snapshot", "save", "--from", b.location, "--at", strconv.FormatInt(revision, 10), file)
+	cmd := exec.CommandContext(ctx, b.Path, "snapshot", "save", "--from", b.location, "--snapshot-key-file", b.keyFile,
+		"--at", strconv.FormatInt(revision, 10), file)
 	start := time.Now()
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return 0, 0, fmt.Errorf("rebuild revision %d: %w: %s", revision, err, output)
