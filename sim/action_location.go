@@ -58,6 +58,8 @@ func (l *location) attach(p *process) {
 		switch kind {
 		case note.ObjectRequest:
 			p.Input(l.serve(objects.ParseRequest(data)))
+		case note.BackupGap:
+			l.checker.checkGap(string(data))
 		case note.Rebuilt:
 			l.checker.checkReplay(decodeNote[note.Replay](l.relay, data))
 		}
@@ -157,6 +159,7 @@ func (l *location) executeLate() {
 func (l *location) executeUnnoticed(r objects.Request) {
 	l.checker.unnoticedAt = l.s.w.applied
 	l.execute(r)
+	clear(l.checker.uploaded)
 }
 
 func (l *location) loseFile(f *injection) (effect string) {

@@ -1,12 +1,15 @@
 package sim
 
 import (
+	"bytes"
+	"maps"
 	"slices"
 	"sort"
 	"time"
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/kernel"
+	"holdfast/node/archive"
 	"holdfast/node/replay"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
@@ -26,7 +29,7 @@ type backupChecker struct {
 	lineages map[string][]string
 	// overtaken holds the snapshots that arrived after a later one. A leader may prune their log files without having seen them.
 	overtaken map[string]bool
-	// uploaded maps each client to the end of the last log file that it has tried to upload since the location last had no base.
+	// uploaded maps each client to the end of the last log file that it has stored, while that end is recoverable.
 	uploaded map[string]kernel.LogIndex
 	// newestBase and lastRange describe the cluster's files.
 	newestBase replay.Point
@@ -83,6 +86,9 @@ func (c *backupChecker) checkRequest(r objects.Request) {
 	}
 	if r.Method == objects.Put {
 		c.checkContinues(r)
+		if c.w.plan.Knobs.Schedule.Encrypted && !bytes.HasPrefix(r.Data, []byte(archive.EncryptedPrefix)) {
+			c.violate(anomaly.InconsistentBackup, "%s uploaded %s without encryption", r.Machine(), r.Name)
+		}
 	}
 	if r.Method == objects.Delete {
 		if reason := c.reasonToKeep(r); reason != "" {
@@ -91,17 +97,35 @@ func (c *backupChecker) checkRequest(r objects.Request) {
 	}
 }
 
-// checkContinues checks that a member does not skip the entries of a failed upload while it still has them. The lag would
-// rarely show that, because the next snapshot is never far away.
-func (c *backupChecker) checkContinues(r objects.Request) {
+// uploadedLog returns the log file of the cluster under test that a request uploads.
+func (c *backupChecker) uploadedLog(r objects.Request) (_ replay.LogFile, ok bool) {
 	logs := listLineage(objects.Store{r.Name: nil}, c.lineage()).Logs
-	if len(logs) == 0 || c.recoverable() == 0 || !c.w.plan.KeepsLog() || c.w.installed > 0 {
+	if r.Method != objects.Put || len(logs) == 0 {
+		return replay.LogFile{}, false
+	}
+	return logs[0], true
+}
+
+// checkContinues checks that a running uploader skips no entry that its log still has, even if a snapshot covers that entry.
+// The lag would rarely show that, because the next snapshot is never far away.
+func (c *backupChecker) checkContinues(r objects.Request) {
+	file, ok := c.uploadedLog(r)
+	previous := c.uploaded[r.Client]
+	if !ok || previous == 0 || r.LogStart == 0 || r.LogStart > uint64(previous)+1 {
 		return
 	}
-	previous := c.uploaded[r.Client]
-	c.uploaded[r.Client] = logs[0].Last.Index
-	if end := listLineage(c.l.archive, c.lineage()).End().Index; logs[0].First == previous+1 && end < previous {
-		c.violate(anomaly.LostBackup, "%s continued with %s, although entries %d to %d were never stored", r.Machine(), r.Name, end+1, previous)
+	c.w.reached(probeContinuedUpload)
+	stored := listLineage(c.l.archive, c.lineage()).Logs
+	if end := stored[len(stored)-1].Last.Index; file.First > end+1 {
+		c.violate(anomaly.LostBackup, "%s continued with %s, although entries %d to %d were never stored, and its log begins at %d",
+			r.Machine(), r.Name, end+1, file.First-1, r.LogStart)
+	}
+}
+
+// checkGap checks that a fault or a short Raft log explains a gap that the final verification has reported.
+func (c *backupChecker) checkGap(text string) {
+	if c.w.plan.KeepsLog() && c.w.installed == 0 && c.unnoticedAt == 0 {
+		c.violate(anomaly.LostBackup, "the backup fails its verification, although the members have kept their logs: %s", text)
 	}
 }
 
@@ -141,12 +165,19 @@ func (c *backupChecker) executed(r objects.Request) {
 	c.newestBase = replay.Point{}
 	c.lastRange = replay.Range{}
 	files := listLineage(c.l.files, c.lineage())
-	if ranges := files.Ranges(); len(ranges) > 0 {
+	ranges := files.Ranges()
+	if len(ranges) > 0 {
 		c.newestBase = files.Snapshots[len(files.Snapshots)-1].Point
 		c.lastRange = ranges[len(ranges)-1]
-	} else {
-		clear(c.uploaded)
 	}
+	if file, ok := c.uploadedLog(r); ok {
+		c.uploaded[r.Client] = file.Last.Index
+	}
+	maps.DeleteFunc(c.uploaded, func(client string, end kernel.LogIndex) bool {
+		recoverable := slices.ContainsFunc(ranges, func(r replay.Range) bool { return r.Contains(replay.Target{Index: end}) })
+		// A listing is not atomic, so another client's deletions can make it show a gap that never existed.
+		return !recoverable || r.Method != objects.Put && client != r.Client
+	})
 }
 
 // recoverable returns the highest log index that can be recovered.

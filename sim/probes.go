@@ -74,6 +74,7 @@ const (
 	probeExtraBase            = "extra snapshot after a gap in the backup"
 	probeBaseInRestore        = "base saved during a restore"
 	probeRebuiltTime          = "state rebuilt for a time"
+	probeContinuedUpload      = "upload checked for skipped entries"
 	probeTotalLoss            = "cluster restored after a total loss"
 )
 
@@ -97,7 +98,7 @@ func Probes() []string {
 		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside,
 		probeRevert, probeImport, probeRepairSkipped, probeRepairConflict, probeRepairLeased, probeRevertResumed,
 		probeImportResumed, probeImportPartial, probeRevertNoSpace, probeRevertCompacted,
-		probeTimelyUpload, probePruned, probeExtraBase, probeBaseInRestore, probeRebuiltTime, probeTotalLoss)
+		probeTimelyUpload, probeContinuedUpload, probePruned, probeExtraBase, probeBaseInRestore, probeRebuiltTime, probeTotalLoss)
 }
 
 // LimitProbes returns the names of the probes for the store's limits. See package limits.

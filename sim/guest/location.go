@@ -12,9 +12,11 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/replay"
 	"holdfast/node/schedule"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
@@ -34,7 +36,18 @@ func enableBackup(cfg *node.Config, s note.Schedule, roundTrip func(context.Cont
 		Retain:      s.Retain,
 		Log:         cfg.Log.Module("schedule"),
 	}
+	if s.Encrypted {
+		cfg.Schedule.Keys = backupKeys
+	}
+	if o, ok := cfg.Replica.Observer.(*observer); ok {
+		client.LogStart = o.backup.logStart
+	}
 }
+
+// backupKeys returns the key of all simulated backups. It protects nothing.
+var backupKeys = sync.OnceValues(func() (replay.Keys, error) {
+	return replay.ParseKeys("AGE-SECRET-KEY-15L8WUU8QKSJDEN0QTCVL6LKJWSWJMG6A8RTM7JD2LDZV9QJGVNGS48UHNT")
+})
 
 // callLocation sends a request to the process that runs serveLocation.
 func callLocation(ctx context.Context, request []byte) ([]byte, error) {
@@ -112,6 +125,19 @@ func readFrame(r io.Reader) ([]byte, error) {
 type backupReporter struct {
 	node      *node.Node // nil if it has no snapshot location
 	restoreID string
+	installed atomic.Uint64 // the index of the last Raft snapshot that was loaded
+}
+
+// logStart implements objects.Client.LogStart, independently of how the uploader reads the log.
+func (r *backupReporter) logStart() uint64 {
+	if r.node == nil || r.node.Member() == nil {
+		return 0
+	}
+	first := r.node.Member().Metrics().Log.FirstIndex
+	if first == 0 {
+		return 0
+	}
+	return max(first, r.installed.Load()+1) // the entries before a leader's snapshot may never have been committed
 }
 
 // applied must be called after each entry. It sometimes requests a snapshot when a restore begins, as an operator might,
@@ -121,6 +147,9 @@ func (r *backupReporter) applied(a node.AppliedState) {
 		return
 	}
 	sendJSON(note.Reached, note.PositionOf(a.State))
+	if a.Restored {
+		r.installed.Store(uint64(a.Index))
+	}
 	previous := r.restoreID
 	r.restoreID = a.State.View().Restoring.ID
 	if r.restoreID != "" && r.restoreID != previous && rand.IntN(4) == 0 {

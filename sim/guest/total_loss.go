@@ -13,6 +13,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/backup"
 	"holdfast/node/replay"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
@@ -25,12 +26,15 @@ func totalLoss(args []string) error {
 	if len(args) != 2 {
 		return fmt.Errorf("guest: total-loss: invalid arguments %q; expected LINEAGE KNOBS", args)
 	}
+	knobs, err := note.ParseKnobs(args[1])
+	must("parse the knobs", err)
 	// The files that were pruned cover most of the run.
-	all := openBackup(objects.Archivist, args[0])
+	all := openBackup(objects.Archivist, args[0], knobs.Schedule)
 	all.checkBases()
 	all.sampleRanges()
 
-	kept := openBackup("operator", args[0])
+	kept := openBackup("operator", args[0], knobs.Schedule)
+	kept.verify()
 	kept.sampleRanges()
 	if len(kept.ranges) > 0 {
 		d := &drill{knobs: args[1], memory: transporttest.NewMemory()}
@@ -45,12 +49,31 @@ type backupReader struct {
 	ranges []replay.Range
 }
 
-func openBackup(client, lineageName string) backupReader {
-	storage := &objects.Client{ID: client, RoundTrip: callHost}
+func openBackup(client, lineageName string, s note.Schedule) backupReader {
+	var storage backup.Storage = &objects.Client{ID: client, RoundTrip: callHost}
+	if s.Encrypted {
+		storage = replay.WithKeys(storage, backupKeys)
+	}
 	lineage, err := replay.ListLineage(context.Background(), storage, lineageName)
 	must("list the location", err)
 	skipped := func(err error) { must("read a file", err) } // no fault damages one
 	return backupReader{Reader: replay.Reader{Storage: storage, Lineage: lineage, Skipped: skipped}, ranges: lineage.Ranges()}
+}
+
+// verify runs the verification of "holdfast snapshot inspect --from". Only the host can tell whether faults explain a gap.
+func (b backupReader) verify() {
+	const step = "verify the backup"
+	result, err := b.Verify(context.Background())
+	must(step, err)
+	for _, problem := range result.Problems {
+		if !errors.Is(problem, replay.ErrGap) {
+			must(step, problem)
+		}
+		note.Send(note.BackupGap, problem.Error())
+	}
+	if verified := result.Usable.Ranges(); !slices.Equal(verified, b.ranges) {
+		must(step, fmt.Errorf("the ranges are %v, but the listing has %v", verified, b.ranges))
+	}
 }
 
 // rebuild rebuilds a state and reports it. It returns nil if a time is rejected, because the leaders' clocks differ.
@@ -130,7 +153,7 @@ func (d *drill) restoreBackup(rebuilt *replay.Result) {
 	view := s.Member().Applied()
 	must("start after the offline restore", checkNewLineage(rebuilt.State.View(), view))
 	await("back up the restored cluster", func() bool {
-		return len(openBackup("operator", replay.LineageName(view.Lineage)).ranges) > 0
+		return len(openBackup("operator", replay.LineageName(view.Lineage), knobs.Schedule).ranges) > 0
 	})
 	s.stop()
 }

@@ -25,6 +25,7 @@ func (p *Plan) drawBackup(o *Options) {
 		Interval:    logUniform(r, 3*time.Second, 12*time.Second),
 		LogInterval: uniform(r, time.Second, 2*time.Second),
 		Retain:      oneOf(r, 0, 1, 1, 2, 2, 3),
+		Encrypted:   s.enables("encrypted backup", 50),
 	}
 	if p.hasRareSnapshots() {
 		k.TrailingBytes = replicaDefaults.TrailingBytes

@@ -17,6 +17,7 @@ type Schedule struct {
 	Interval    time.Duration `json:"interval"`
 	LogInterval time.Duration `json:"log_interval"`
 	Retain      int           `json:"retain"`
+	Encrypted   bool          `json:"encrypted,omitempty"`
 }
 
 // Enabled reports whether the members have a snapshot location.

@@ -61,6 +61,8 @@ const (
 	Reached Kind = 27
 	// Rebuilt reports a JSON-encoded [Replay].
 	Rebuilt Kind = 28
+	// BackupGap reports the text of a gap that the verification of the backup has found.
+	BackupGap Kind = 29
 )
 
 // StateInterval is the number of log entries between State notes.

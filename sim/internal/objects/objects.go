@@ -42,6 +42,8 @@ type Request struct {
 	Method Method
 	Name   string // a prefix for List
 	Data   []byte
+	// LogStart is the result of [Client.LogStart] for a Put, or 0.
+	LogStart uint64
 }
 
 // Writes reports whether the request modifies the store.
@@ -55,14 +57,15 @@ func (r Request) Machine() string {
 
 // Encode returns the input of [ParseRequest].
 func (r Request) Encode() []byte {
-	return fmt.Appendf(nil, "%s\n%s\n%s\n%s", r.Client, r.Method, r.Name, r.Data)
+	return fmt.Appendf(nil, "%s\n%s\n%s\n%d\n%s", r.Client, r.Method, r.Name, r.LogStart, r.Data)
 }
 
 // ParseRequest decodes a request. The result does not share memory with b.
 func ParseRequest(b []byte) Request {
-	var fields [4]string
+	var fields [5]string
 	copy(fields[:], strings.SplitN(string(b), "\n", len(fields)))
-	return Request{Client: fields[0], Method: Method(fields[1]), Name: fields[2], Data: []byte(fields[3])}
+	logStart, _ := strconv.ParseUint(fields[3], 10, 64) // cannot fail: Encode wrote it
+	return Request{Client: fields[0], Method: Method(fields[1]), Name: fields[2], LogStart: logStart, Data: []byte(fields[4])}
 }
 
 // A response is one of these statuses. Only OK is followed by data.
@@ -111,12 +114,18 @@ type Client struct {
 	ID string
 	// RoundTrip sends an encoded request and returns the response.
 	RoundTrip func(ctx context.Context, request []byte) ([]byte, error)
+	// LogStart, if not nil, returns an index from which the member's log has all applied entries, or 0 if it is unknown.
+	LogStart func() uint64
 
 	unread sync.Map // the names for which Open has failed
 }
 
 func (c *Client) call(ctx context.Context, method Method, name string, data []byte) ([]byte, error) {
-	response, err := c.RoundTrip(ctx, Request{Client: c.ID, Method: method, Name: name, Data: data}.Encode())
+	request := Request{Client: c.ID, Method: method, Name: name, Data: data}
+	if method == Put && c.LogStart != nil {
+		request.LogStart = c.LogStart()
+	}
+	response, err := c.RoundTrip(ctx, request.Encode())
 	switch body, ok := bytes.CutPrefix(response, []byte(OK)); {
 	case err != nil:
 	case ok:
