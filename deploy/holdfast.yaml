@@ -41,6 +41,8 @@ snapshot-location: /var/backups/holdfast
 snapshot-log-interval: 10s
 snapshot-interval: 1h
 snapshot-retain: 24
+# Encrypts the backup, and needs a new location. Losing the key loses the backup. Create it with "holdfast keygen --snapshot".
+# snapshot-key-file: /etc/holdfast/backup.key
 
 # Certificate revocation lists, created by "holdfast cert revoke".
 #client-crl-file: /etc/holdfast/ca.crl
