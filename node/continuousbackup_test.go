@@ -755,6 +755,20 @@ func TestLeaderWithoutMatchingKeyChangesNothingAndCatchesUp(t *testing.T) {
 	}
 }
 
+func TestLogFileWithDamagedHeaderIsKeptAndUploadedAgain(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, file := startEncrypted(t)
+		c.writeEntries(1)
+		last := slices.Max(c.files("log-*/*"))
+		contents, err := os.ReadFile(last)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(last, bytes.Replace(contents, []byte("X25519"), []byte("X25518"), 1), 0o600))
+		c.restart(file.use)
+		c.requireRunning()
+		assert.FileExists(t, last)
+	})
+}
+
 func TestCloneThatCannotDecryptNewerFilesStops(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		original, file := startEncrypted(t)

@@ -130,7 +130,7 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 	switch {
 	case errors.Is(err, node.ErrNoSchedule):
 		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
-	case errors.Is(err, node.ErrNoSpace), errors.Is(err, node.ErrLocationAhead):
+	case errors.Is(err, node.ErrNoSpace), errors.Is(err, node.ErrLocationAhead), errors.As(err, new(replay.KeyError)):
 		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()) // includes its own advice
 	case errors.Is(err, node.ErrNotSaved) && node.Temporary(err) == nil:
 		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()+"; check that the member can write to its --snapshot-location")

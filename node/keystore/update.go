@@ -28,7 +28,7 @@ func (k *Keystore) Set(ctx context.Context, caller replica.Caller, name, value s
 			name, len(value), MaxValueBytes)
 	}
 	pending, err := k.lockForChange(ctx, caller, "set "+variable+" in each member's environment instead, and restart the members one at a time; "+
-		"a value that is already stored overrides the variable until you move the member's key file away (see docs/guides/secrets.md)")
+		"a value that is already stored overrides the variable until you move the key file for secrets away (see docs/guides/secrets.md)")
 	if err != nil {
 		return Entry{}, err
 	}

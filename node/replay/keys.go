@@ -220,9 +220,9 @@ func (s keyedStorage) Open(ctx context.Context, name string) (io.ReadCloser, err
 	}{Reader: plain, Closer: file}, nil
 }
 
-// CheckKeys returns an error that wraps a [KeyError] if a result of [WithKeys] opens none of the newest files of a lineage, and
-// the keys are the cause for at least one. Files that are damaged or unreadable prove nothing. A lineage without snapshots is
-// compared with the other lineages, so that a restored cluster keeps its predecessor's encryption. Other errors come from the storage.
+// CheckKeys returns nil if a result of [WithKeys] opens one of the newest files of a lineage, or if all of them are damaged. A
+// lineage without snapshots is compared with the other lineages, so that a restored cluster keeps its predecessor's encryption.
+// The error wraps a [KeyError] or an error of the storage.
 func CheckKeys(ctx context.Context, storage backup.Storage, l *Lineage) error {
 	snapshots := slices.Clone(l.Snapshots)
 	if len(snapshots) == 0 {
@@ -248,10 +248,12 @@ func CheckKeys(ctx context.Context, storage backup.Storage, l *Lineage) error {
 		switch {
 		case err == nil:
 			return file.Close()
-		case !isUnusable(err):
+		case errors.Is(err, ErrNoKey):
+			return &FileError{Name: name, Err: err} // even if an older file is not encrypted
+		case errors.As(err, new(KeyError)):
+			mismatch = cmp.Or[error](mismatch, &FileError{Name: name, Err: err})
+		case IsAccessError(err) || !isUnusable(err):
 			failure = &FileError{Name: name, Err: err} // continue, so that one file cannot block the backup
-		case mismatch == nil && errors.As(err, new(KeyError)):
-			mismatch = &FileError{Name: name, Err: err}
 		}
 	}
 	return cmp.Or(mismatch, failure)

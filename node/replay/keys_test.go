@@ -128,13 +128,14 @@ func TestKeysMustOpenOneFile(t *testing.T) {
 		newLineage    bool
 		want          error
 	}{
-		"the wrong key":                 {keys: keys[0], snapshot: other, log: other, want: ErrWrongKey},
-		"encryption is turned on":       {keys: keys[0], snapshot: plain, log: plain, want: ErrNotEncrypted},
-		"no key, and a damaged file":    {snapshot: own, log: own[1:], want: ErrNoKey},
-		"no key after a restore":        {snapshot: own, newLineage: true, want: ErrNoKey},
-		"all files are damaged":         {keys: keys[0], snapshot: own[:40]},
-		"the snapshot has a bad header": {keys: keys[0], snapshot: other, log: own},
-		"the log file has a bad header": {keys: keys[0], snapshot: own, log: other},
+		"the wrong key":                   {keys: keys[0], snapshot: other, log: other, want: ErrWrongKey},
+		"encryption is turned on":         {keys: keys[0], snapshot: plain, log: plain, want: ErrNotEncrypted},
+		"no key, and a damaged file":      {snapshot: own, log: own[1:], want: ErrNoKey},
+		"no key, and an older plain file": {snapshot: plain, log: own, want: ErrNoKey},
+		"no key after a restore":          {snapshot: own, newLineage: true, want: ErrNoKey},
+		"all files are damaged":           {keys: keys[0], snapshot: own[:40]},
+		"the snapshot has a bad header":   {keys: keys[0], snapshot: other, log: own},
+		"the log file has a bad header":   {keys: keys[0], snapshot: own, log: other},
 	} {
 		s, paths := saveFiles(t, "s1 2-2")
 		require.NoError(t, os.WriteFile(paths["s1"], tt.snapshot, 0o600))

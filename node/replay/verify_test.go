@@ -149,6 +149,14 @@ func TestVerifyFindsFilesOfClone(t *testing.T) {
 	assert.Regexp(t, `^1-6 7-`, ranges, "a rebuild cannot pass the clone's log file")
 }
 
+func TestVerifyRejectsSnapshotThatWasRenamedToLookNewer(t *testing.T) {
+	s, paths := saveFiles(t, "s1")
+	renamed := s.saveBaseAt(1, second(99))
+	require.NoError(t, os.Rename(paths["s1"], renamed))
+	_, bad, _ := s.verify(s.reader())
+	assert.Equal(t, []string{renamed}, bad)
+}
+
 // interceptedStorage calls a function before each Open, and fails with its error.
 type interceptedStorage struct {
 	backup.Storage

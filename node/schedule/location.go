@@ -99,7 +99,7 @@ func (s *Schedule) checkWritable(ctx context.Context, storage backup.Storage, fi
 	err := replay.CheckKeys(ctx, storage, files)
 	if errors.As(err, new(replay.KeyError)) {
 		s.checked.Store(false)
-		return fmt.Errorf("%w; correct this member's --snapshot-key-file, or use a new --snapshot-location to turn encryption on or off", err)
+		return fmt.Errorf("%w; correct this member's --snapshot-key-file, or use a new --snapshot-location if it is correct", err)
 	}
 	if err == nil {
 		s.checked.Store(true)

@@ -294,11 +294,14 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 // dropDamagedEnd removes damaged log files from the end of a listing. The writer of the last file may have failed before
 // it could read the file back.
 func (u *uploader) dropDamagedEnd(ctx context.Context, files *replay.Lineage) error {
+	last := len(files.Logs) - 1
 	for i, file := range slices.Backward(files.Logs) {
 		err := replay.VerifyLog(ctx, u.storage, file, u.schedule.replica.Identity().Lineage)
 		switch {
 		case errors.Is(err, replay.ErrDamaged) || errors.Is(err, fs.ErrNotExist):
 			files.Logs = files.Logs[:i]
+		case i == last && errors.As(err, new(replay.KeyError)):
+			files.Logs = files.Logs[:i] // one such file may have a damaged header, but several indicate a missing key
 		case err == nil || errors.Is(err, kernel.ErrNewerVersion):
 			return nil
 		case file.Last.Index < files.End().Index:

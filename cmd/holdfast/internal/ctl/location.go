@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,14 +132,33 @@ func (l *backupLocation) read(ctx context.Context, do func(*replay.Reader) error
 		Skipped:  func(err error) { skipped = append(skipped, err) },
 	})
 	stopProgress()
-	if i := slices.IndexFunc(skipped, mayBeIntact); i >= 0 && errors.As(err, new(*replay.UnrecoverableError)) {
-		err = skipped[i] // the nearest points would lose writes that may be recoverable
-	}
-	for _, line := range describeFileErrors(slices.DeleteFunc(skipped, func(cause error) bool { return errors.Is(err, cause) })) {
+	err = cmp.Or(intactBlocker(err, skipped), err)
+	skipped = slices.DeleteFunc(skipped, func(cause error) bool { return errors.Is(err, cause) })
+	for _, line := range describeFileErrors(skipped, 1 /* maxKeyErrors */) {
 		cmdline.Warn(l.cmd, "skipped %s", line)
 	}
 	if err != nil {
 		return l.explain(err)
+	}
+	return nil
+}
+
+// intactBlocker returns the error of a skipped file that may be intact, and that could have let a failed replay continue. The
+// nearest points in err would then give up writes that can be recovered. It returns nil if there is no such file.
+func intactBlocker(err error, skipped []error) error {
+	failure, ok := errors.AsType[*replay.UnrecoverableError](err)
+	if !ok {
+		return nil
+	}
+	for _, cause := range skipped {
+		file, ok := errors.AsType[*replay.FileError](cause)
+		if !ok || !mayBeIntact(file) {
+			continue
+		}
+		s, isSnapshot := replay.ParseSnapshot(file.Name)
+		if passed := isSnapshot && failure.Before != nil && s.Index <= failure.Before.Index; !passed {
+			return cause
+		}
 	}
 	return nil
 }
@@ -193,6 +213,8 @@ func (l *backupLocation) explain(err error) error {
 		advice = "specify the cluster's --snapshot-location, or a copy of it"
 	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
 		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
+	case errors.Is(err, replay.ErrWrongKey):
+		advice = keyAdvice(err, advice) + `; if the keys are correct, "holdfast snapshot inspect --from" shows what can be recovered`
 	case mayBeIntact(err) || errors.As(err, new(keyFileError)):
 		advice = l.accessAdvice(err, advice)
 	case errors.As(err, &unrecoverable):
@@ -213,15 +235,15 @@ func mayBeIntact(err error) bool {
 	return replay.IsAccessError(err) || errors.Is(err, kernel.ErrNewerVersion)
 }
 
-// accessAdvice returns how to read files that may be intact, and otherwise for any other error.
-func (l *backupLocation) accessAdvice(err error, otherwise string) string {
+// accessAdvice returns how to read files that may be intact, or fallback for any other error.
+func (l *backupLocation) accessAdvice(err error, fallback string) string {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fileAdvice(l.name, "run the command as a user who can read the location and its files")
 	case errors.Is(err, kernel.ErrNewerVersion):
 		return adviceNewerBinary
 	}
-	return keyAdvice(err, otherwise)
+	return keyAdvice(err, fallback)
 }
 
 // nearestAdvice suggests the flags that select the nearest recoverable points. It prefers their times, because v2 writes do

@@ -185,6 +185,9 @@ func (r *replacement) canRead(ctx context.Context, name string) bool {
 	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
 	defer stopProgress()
 	file, err := openDecrypted(ctx, r.cmd, name)
+	if errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)) {
+		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot needs a matching --%s: %v", keyFileFlagName, err)
+	}
 	if err != nil {
 		return false
 	}

@@ -163,6 +163,9 @@ const adviceNewerBinary = "upgrade this holdfast binary to the version that crea
 
 // snapshotFileAdvice returns the advice for a snapshot that cannot be opened.
 func snapshotFileAdvice(name string, err error) string {
+	if errors.Is(err, replay.ErrDamaged) {
+		return "use another snapshot"
+	}
 	return keyAdvice(err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 }
 

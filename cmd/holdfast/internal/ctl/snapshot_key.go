@@ -14,11 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-const (
-	keyFileFlagName = "snapshot-key-file"
-	// maxNamedKeyErrors is the number of files with the same key error above which they share one line.
-	maxNamedKeyErrors = 3
-)
+const keyFileFlagName = "snapshot-key-file"
 
 // keyFileFlag returns the flag of the commands that read a backup or a snapshot.
 func keyFileFlag() cli.Flag {
@@ -47,8 +43,8 @@ func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
 	return keys, nil
 }
 
-// keyAdvice returns the advice for an error that concerns the keys, and otherwise for any other error.
-func keyAdvice(err error, otherwise string) string {
+// keyAdvice returns the advice for an error that concerns the keys, or fallback for any other error.
+func keyAdvice(err error, fallback string) string {
 	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
 	switch {
 	case errors.Is(err, replay.ErrNotEncrypted):
@@ -56,7 +52,7 @@ func keyAdvice(err error, otherwise string) string {
 	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
 		return "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
 	}
-	return otherwise
+	return fallback
 }
 
 // openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. It accepts other files
@@ -87,8 +83,8 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	return decrypted, err
 }
 
-// describeFileErrors returns a line for each error, except that many files with the same key error share a line.
-func describeFileErrors(failures []error) (lines []string) {
+// describeFileErrors returns a line for each error, except that more than maxKeyErrors files with the same key error share a line.
+func describeFileErrors(failures []error, maxKeyErrors int) (lines []string) {
 	counts := map[replay.KeyError]int{}
 	for _, err := range failures {
 		if cause, ok := errors.AsType[replay.KeyError](err); ok {
@@ -99,7 +95,7 @@ func describeFileErrors(failures []error) (lines []string) {
 	for _, err := range failures {
 		cause, _ := errors.AsType[replay.KeyError](err)
 		switch {
-		case counts[cause] <= maxNamedKeyErrors:
+		case counts[cause] <= maxKeyErrors:
 			lines = append(lines, err.Error())
 		case !described[cause]:
 			described[cause] = true

@@ -17,6 +17,9 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
+// maxNamedKeyErrors is the number of files with the same key error above which only --json names them all.
+const maxNamedKeyErrors = 100
+
 // verifiedBackup is the JSON output of "snapshot inspect --from".
 type verifiedBackup struct {
 	OK       bool              `json:"ok"`
@@ -114,7 +117,11 @@ func summarizeVerification(v *replay.Verification) verifiedLineage {
 
 func describeVerification(v *replay.Verification) string {
 	var text strings.Builder
-	for _, line := range describeFileErrors(v.Problems) {
+	limit := maxNamedKeyErrors
+	if len(v.Usable.Snapshots)+len(v.Usable.Logs) == 0 {
+		limit = 1 // the key is wrong, rather than the files
+	}
+	for _, line := range describeFileErrors(v.Problems, limit) {
 		fmt.Fprintf(&text, "Problem: %s\n", logs.Escape(line))
 	}
 	l := v.Usable
