@@ -197,20 +197,26 @@ func (u *uploader) catchUp(ctx context.Context) error {
 	}
 	log := s.replica.AppliedLog()
 	for _, after := range gaps {
-		err := u.upload(ctx, log, after)
+		err := u.uploadOrEvict(ctx, log, after)
 		if !errors.Is(err, replica.ErrEntryUnavailable) && !errors.Is(err, replica.ErrNoSpace) {
 			return err
 		}
 	}
-	err = u.upload(ctx, log, u.end)
-	if errors.Is(err, replica.ErrNoSpace) && s.evictForUpload(ctx, u.end) {
-		err = u.upload(ctx, log, u.end)
-	}
+	err = u.uploadOrEvict(ctx, log, u.end)
 	if errors.Is(err, replica.ErrEntryUnavailable) {
 		// Do not wait for a base. While a large one is saved, the entries that follow it could be compacted too.
 		s.cfg.Log.WarnRecurring("the backup in "+s.cfg.Location+" has a gap, and will resume with a new snapshot", err)
 		u.end = log.Last.Index
 		return nil
+	}
+	return err
+}
+
+// uploadOrEvict is like upload, but deletes older log files if that provides the missing disk space.
+func (u *uploader) uploadOrEvict(ctx context.Context, log *replica.AppliedLog, after kernel.LogIndex) error {
+	err := u.upload(ctx, log, after)
+	if errors.Is(err, replica.ErrNoSpace) && u.schedule.evictForUpload(ctx, after) {
+		return u.upload(ctx, log, after)
 	}
 	return err
 }
