@@ -112,6 +112,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err,
 			fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
+	noteUnencrypted(cmd)
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(messages, struct {
 			archive.Meta
@@ -161,6 +162,8 @@ func saveAdvice(err error, writeFailed bool) string {
 // adviceNewerBinary is the advice for a file that a later release wrote.
 const adviceNewerBinary = "upgrade this holdfast binary to the version that created the file"
 
+const adviceWholeBackup = "to verify a whole backup, specify it with --from"
+
 // snapshotFileAdvice returns the advice for a snapshot that cannot be opened.
 func snapshotFileAdvice(name string, err error) string {
 	if errors.Is(err, replay.ErrDamaged) {
@@ -180,8 +183,11 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	}
 	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
-		return commandError("snapshot inspect", args[0], stripPath(err),
-			snapshotFileAdvice(args[0], err))
+		advice := snapshotFileAdvice(args[0], err)
+		if strings.HasPrefix(args[0], "s3://") && !strings.HasSuffix(args[0], replay.SnapshotSuffix) {
+			advice += "; " + adviceWholeBackup
+		}
+		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}
 	defer file.Close()
 	meta, info, err := archive.Verify(file)
@@ -190,7 +196,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		if errors.Is(err, kernel.ErrNewerVersion) {
 			advice = adviceNewerBinary
 		} else if errors.Is(err, syscall.EISDIR) {
-			advice = "to verify a whole backup, specify it with --from"
+			advice = adviceWholeBackup
 		}
 		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/node/archive"
@@ -32,11 +33,11 @@ type keyFileError struct{ error }
 
 // snapshotKeys reads the file of the keyFileFlag. The result is zero if the flag is not set.
 func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
-	path := cmd.String(keyFileFlagName)
-	if path == "" {
+	name := cmd.String(keyFileFlagName)
+	if name == "" {
 		return replay.Keys{}, nil
 	}
-	keys, err := replay.ReadKeys(path)
+	keys, err := replay.ReadKeys(name)
 	if err != nil {
 		return keys, keyFileError{error: err}
 	}
@@ -48,23 +49,26 @@ func keyAdvice(err error, fallback string) string {
 	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
 	switch {
 	case errors.Is(err, replay.ErrNotEncrypted):
-		return "unset " + setting + " only if the cluster did not encrypt this backup, because the file may otherwise be forged"
+		return "if the cluster encrypts this backup, the file may be forged; otherwise, unset " + setting
 	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
 		return "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
 	}
 	return fallback
 }
 
-// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. It accepts other files
-// even if there are keys, because "snapshot save" does not encrypt its output.
+// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file that is
+// named like a scheduled snapshot must be encrypted. Other files need not be, because "snapshot save" does not encrypt its output.
 func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
 	file, err := openSeekable(ctx, cmd, name)
 	if err != nil {
 		return nil, err
 	}
 	start := make([]byte, len(archive.EncryptedPrefix))
-	if _, err := file.ReadAt(start, 0); err != nil || string(start) != archive.EncryptedPrefix {
-		return file, nil // a read error recurs for the caller
+	_, _ = file.ReadAt(start, 0) // an error recurs at the next read
+	_, isScheduled := replay.ParseSnapshot(path.Base(name))
+	mustBeEncrypted := isScheduled && cmd.String(keyFileFlagName) != ""
+	if string(start) != archive.EncryptedPrefix && !mustBeEncrypted {
+		return file, nil
 	}
 	defer file.Close()
 	keys, err := snapshotKeys(cmd)
@@ -76,11 +80,18 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 		return nil, err
 	}
 	decrypted, err := copyToTemporary(plain)
-	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, replay.ErrDamaged) {
+	if errors.As(err, new(*fs.PathError)) {
 		// Do not wrap, because callers strip the context from a PathError.
 		return nil, fmt.Errorf("decrypt to %s: %v", os.TempDir(), stripPath(err))
 	}
 	return decrypted, err
+}
+
+// noteUnencrypted reports that the key, if there is one, does not apply to the output of "snapshot save".
+func noteUnencrypted(cmd *cli.Command) {
+	if cmd.String(keyFileFlagName) != "" {
+		cmdline.Note(cmd, "Unlike the continuous backup, the saved snapshot is not encrypted.")
+	}
 }
 
 // describeFileErrors returns a line for each error, except that more than maxKeyErrors files with the same key error share a line.
