@@ -38,6 +38,10 @@ func (r *Reader) loadChain(ctx context.Context, base Snapshot) (*chain, error) {
 		err := fmt.Errorf("%w: it holds log index %d and revision %d of lineage %s", ErrDamaged, at.Index, at.Revision, lineage)
 		return nil, &FileError{Name: base.Name(), Err: err}
 	}
+	if base.Time.After(meta.Time) { // a stale backup would look current
+		err := fmt.Errorf("%w: it was saved at %s, before the time in its name", ErrDamaged, FormatTime(meta.Time))
+		return nil, &FileError{Name: base.Name(), Err: err}
+	}
 	return &chain{reader: r, base: base, meta: meta, state: state}, nil
 }
 

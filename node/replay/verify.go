@@ -95,10 +95,6 @@ func (v *verifier) replay(ctx context.Context, base Snapshot, next kernel.LogInd
 		cause := fmt.Errorf("%w: the earlier files do not lead to this snapshot; a copy of the cluster may have used the same location", ErrDiverged)
 		v.failures[base.Name()] = &FileError{Name: base.Name(), Err: cause}
 	}
-	if base.Time.After(c.meta.Time) { // a stale backup would look current
-		cause := fmt.Errorf("%w: it was saved at %s, before the time in its name", ErrDamaged, FormatTime(c.meta.Time))
-		v.failures[base.Name()] = &FileError{Name: base.Name(), Err: cause}
-	}
 	v.reached = base.Index
 	v.reachedHash = c.state.HistoryHash()
 	for file, open := range c.files(ctx) {

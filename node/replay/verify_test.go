@@ -149,12 +149,14 @@ func TestVerifyFindsFilesOfClone(t *testing.T) {
 	assert.Regexp(t, `^1-6 7-`, ranges, "a rebuild cannot pass the clone's log file")
 }
 
-func TestVerifyRejectsSnapshotThatWasRenamedToLookNewer(t *testing.T) {
+func TestSnapshotThatWasRenamedToLookNewerIsRejected(t *testing.T) {
 	s, paths := saveFiles(t, "s1")
 	renamed := s.saveBaseAt(1, second(99))
 	require.NoError(t, os.Rename(paths["s1"], renamed))
 	_, bad, _ := s.verify(s.reader())
 	assert.Equal(t, []string{renamed}, bad)
+	_, err := s.reader().Rebuild(t.Context(), Target{})
+	assert.ErrorContains(t, err, "before the time in its name")
 }
 
 // interceptedStorage calls a function before each Open, and fails with its error.
