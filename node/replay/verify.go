@@ -31,16 +31,20 @@ type Verification struct {
 // The cluster may write and prune the backup meanwhile, so a problem counts only if a second listing confirms it. Verify cannot
 // detect a missing snapshot, or missing log files that pruning could have deleted or that no later file follows.
 //
-// An error means that the verification is incomplete, usually because the storage has failed.
+// An error means that the verification is incomplete, usually because the storage has failed. The result then has only the
+// Problems that were found so far, which no second listing has confirmed.
 func (r *Reader) Verify(ctx context.Context) (*Verification, error) {
 	for range maxVerifyAttempts {
-		v := &verifier{Reader: Reader{Storage: r.Storage, Progress: r.Progress}, failures: map[string]error{}}
-		result, err := v.run(ctx, r.Lineage.Name)
-		if err != nil || len(result.Usable.Snapshots)+len(result.Problems) > 0 {
-			return result, err
+		v := &verifier{Reader: Reader{Storage: r.Storage, Lineage: r.Lineage, Progress: r.Progress}, failures: map[string]error{}}
+		result, err := v.run(ctx)
+		if err != nil {
+			return &Verification{Problems: v.badFiles(v.Lineage)}, err
+		}
+		if len(result.Usable.Snapshots)+len(result.Problems) > 0 {
+			return result, nil
 		}
 	}
-	return nil, errors.New("all snapshots were deleted before they could be read")
+	return &Verification{}, errors.New("all snapshots were deleted before they could be read")
 }
 
 // verifier verifies one listing of a lineage.
@@ -57,10 +61,12 @@ type verifier struct {
 	reachedHash uint64
 }
 
-func (v *verifier) run(ctx context.Context, lineage string) (_ *Verification, err error) {
-	if v.Lineage, err = ListLineage(ctx, v.Storage, lineage); err != nil {
+func (v *verifier) run(ctx context.Context) (*Verification, error) {
+	files, err := ListLineage(ctx, v.Storage, v.Lineage.Name)
+	if err != nil {
 		return nil, err
 	}
+	v.Lineage = files
 	listed := time.Now()
 	v.replayed = make([]bool, len(v.Lineage.Logs))
 	for i, base := range v.Lineage.Snapshots {
@@ -75,7 +81,7 @@ func (v *verifier) run(ctx context.Context, lineage string) (_ *Verification, er
 	if err := v.readRemainingLogs(ctx); err != nil {
 		return nil, err
 	}
-	current, err := ListLineage(ctx, v.Storage, lineage)
+	current, err := ListLineage(ctx, v.Storage, v.Lineage.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -157,8 +163,8 @@ func (v *verifier) record(ctx context.Context, name string, failure error) error
 	return nil
 }
 
-// problems returns the problems that a later listing confirms. A file whose size has changed was still being written.
-func (v *verifier) problems(current *Lineage) (problems []error) {
+// badFiles returns the errors of the files that a listing still has. A file whose size has changed was still being written.
+func (v *verifier) badFiles(current *Lineage) (problems []error) {
 	for _, s := range v.Lineage.Snapshots {
 		if err := v.failures[s.Name()]; err != nil && slices.Contains(current.Snapshots, s) {
 			problems = append(problems, err)
@@ -169,6 +175,12 @@ func (v *verifier) problems(current *Lineage) (problems []error) {
 			problems = append(problems, v.failures[file.Name()])
 		}
 	}
+	return problems
+}
+
+// problems returns the problems that a later listing confirms.
+func (v *verifier) problems(current *Lineage) []error {
+	problems := v.badFiles(current)
 	if len(v.Lineage.Snapshots)+len(current.Snapshots) == 0 {
 		problems = append(problems, fmt.Errorf("%w at its start: the lineage has no snapshot", ErrGap))
 	}

@@ -202,10 +202,18 @@ func TestVerifyIgnoresFilesThatArePrunedMeanwhile(t *testing.T) {
 	}
 }
 
-func TestVerifyDoesNotReportFailedStorageAsDamage(t *testing.T) {
-	s, _ := saveFiles(t, "s1 2-2")
+func TestVerifyReportsFailedStorageSeparatelyFromDamage(t *testing.T) {
+	s, paths := saveFiles(t, "s1 2-2 s2 3-3")
+	require.NoError(t, os.Truncate(paths["s1"], 10))
 	r := s.reader()
-	r.Storage = interceptedStorage{Storage: r.Storage, before: func(string) error { return syscall.ECONNRESET }}
-	_, err := r.Verify(t.Context())
+	r.Storage = interceptedStorage{Storage: r.Storage, before: func(name string) error {
+		if filepath.Join(s.dir, name) == paths["3-3"] {
+			return syscall.ECONNRESET
+		}
+		return nil
+	}}
+	result, err := r.Verify(t.Context())
 	assert.ErrorIs(t, err, syscall.ECONNRESET)
+	require.Len(t, result.Problems, 1)
+	assert.ErrorContains(t, result.Problems[0], filepath.Base(paths["s1"]))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/logs"
 	"holdfast/node/health"
@@ -69,12 +70,15 @@ func snapshotVerify(ctx context.Context, cmd *cli.Command) error {
 		reader := replay.Reader{Storage: from.storage, Lineage: lineage, Progress: progress}
 		result, err := reader.Verify(ctx)
 		stopProgress()
+		problems = append(problems, result.Problems...)
 		if err != nil {
+			for _, line := range describeFileErrors(problems, 1 /* maxKeyErrors */) {
+				cmdline.Warn(cmd, "%s", line)
+			}
 			return from.explain(fmt.Errorf("the verification is incomplete: %w", err))
 		}
 		report.Lineages = append(report.Lineages, summarizeVerification(result))
 		sections = append(sections, describeVerification(result))
-		problems = append(problems, result.Problems...)
 	}
 	report.OK = len(problems) == 0
 	if err := printTextOrJSON(cmd, report, strings.Join(sections, "\n")); err != nil || report.OK {
