@@ -44,7 +44,7 @@ func noSaveFlag() cli.Flag {
 
 // skipDiskCheckFlag returns the flag that [checkDiskSpace] reads.
 func skipDiskCheckFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "skip-disk-check", Usage: "replace the entire store even if full disks may cost the cluster its quorum", Local: true}
+	return &cli.BoolFlag{Name: "skip-disk-check", Usage: "replace the entire store even if full disks may cause a loss of quorum", Local: true}
 }
 
 // checkDiskSpace returns a warning if members report a nearly full disk, because a restore passes through every member's log.
@@ -185,8 +185,8 @@ func (r *replacement) canRead(ctx context.Context, name string) bool {
 	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
 	defer stopProgress()
 	file, err := openDecrypted(ctx, r.cmd, name)
-	if errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)) {
-		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot needs a matching --%s: %v", keyFileFlagName, err)
+	if errors.As(err, new(replay.KeyError)) {
+		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot does not match --%s: %v", keyFileFlagName, err)
 	}
 	if err != nil {
 		return false

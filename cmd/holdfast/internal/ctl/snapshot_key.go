@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 
+	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/node/archive"
 	"holdfast/node/replay"
@@ -56,9 +57,13 @@ func keyAdvice(err error, fallback string) string {
 	return fallback
 }
 
-// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file that is
-// named like a scheduled snapshot must be encrypted. Other files need not be, because "snapshot save" does not encrypt its output.
+// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file that
+// may belong to the backup must be encrypted. Other files need not be, because "snapshot save" does not encrypt its output.
 func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	keys, err := snapshotKeys(cmd)
+	if err != nil {
+		return nil, err
+	}
 	file, err := openSeekable(ctx, cmd, name)
 	if err != nil {
 		return nil, err
@@ -66,15 +71,19 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	start := make([]byte, len(archive.EncryptedPrefix))
 	_, _ = file.ReadAt(start, 0) // an error recurs at the next read
 	_, isScheduled := replay.ParseSnapshot(path.Base(name))
-	mustBeEncrypted := isScheduled && cmd.String(keyFileFlagName) != ""
-	if string(start) != archive.EncryptedPrefix && !mustBeEncrypted {
+	location, _ := bucket.ParseLocation(name) // the file has been opened
+	hasKey := cmd.String(keyFileFlagName) != ""
+	switch {
+	case string(start) == archive.EncryptedPrefix || hasKey && isScheduled: // Decrypt distinguishes plaintext from damage
+	case !hasKey:
+		return file, nil
+	case location.Bucket != "": // a forged file could have a name that only resembles a scheduled snapshot's
+		return nil, errors.Join(replay.ErrNotEncrypted, file.Close())
+	default:
+		cmdline.Note(cmd, "This file is not encrypted, so the key does not confirm its origin.")
 		return file, nil
 	}
 	defer file.Close()
-	keys, err := snapshotKeys(cmd)
-	if err != nil {
-		return nil, err
-	}
 	plain, err := keys.Decrypt(ctx, file)
 	if err != nil {
 		return nil, err
