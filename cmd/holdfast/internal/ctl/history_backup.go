@@ -232,6 +232,7 @@ func (h *backupHistory) print() error {
 			describeOmitted(h.output.size == 0, h.oneKey, h.more), h.from.lineage.Name, h.read.First, h.read.Last, describeAge(h.from.age())))
 	}
 
+	cmdline.Note(h.cmd, "%s", describeAge(h.from.age())) // the document has the same fields as a cluster's
 	after, _ := h.filter.Bounds()
 	document, err := json.Marshal(inspect.History{
 		Revisions: []inspect.Revision{},

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -48,4 +49,16 @@ func TestBackupOfLaterReleaseSuggestsUpgradeInsteadOfEarlierPoint(t *testing.T) 
 	assert.ErrorContains(t, err, adviceNewerBinary)
 	assert.NotContains(t, err.Error(), "--at")
 	assert.Contains(t, restoreAdvice(kernel.ErrNewerVersion, ""), adviceNewerBinary)
+}
+
+func TestDeniedReadSuggestsOtherCredentialsInsteadOfEarlierPoint(t *testing.T) {
+	location := &backupLocation{cmd: &cli.Command{Name: "holdfast"}, name: "s3://bucket/prod"}
+	damaged := &replay.FileError{Name: "first", Err: replay.ErrDamaged}
+	denied := &replay.FileError{Name: "second", Err: fs.ErrPermission}
+	failure := &replay.UnrecoverableError{Before: &replay.Point{Revision: 7}, Cause: damaged}
+	assert.NoError(t, intactBlocker(failure, []error{damaged}))
+
+	err := location.explain(intactBlocker(failure, []error{damaged, denied}))
+	assert.ErrorContains(t, err, "your AWS settings")
+	assert.NotContains(t, err.Error(), "--at")
 }
