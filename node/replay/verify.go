@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sort"
 	"time"
@@ -31,14 +32,15 @@ type Verification struct {
 // The cluster may write and prune the backup meanwhile, so a problem counts only if a second listing confirms it. Verify cannot
 // detect a missing snapshot, or missing log files that pruning could have deleted or that no later file follows.
 //
-// An error means that the verification is incomplete, usually because the storage has failed. The result then has only the
-// Problems that were found so far, which no second listing has confirmed.
+// An error means that the verification is incomplete, usually because the storage has failed. The result then has only
+// Problems, with the bad files that were found so far.
 func (r *Reader) Verify(ctx context.Context) (*Verification, error) {
 	for range maxVerifyAttempts {
 		v := &verifier{Reader: Reader{Storage: r.Storage, Lineage: r.Lineage, Progress: r.Progress}, failures: map[string]error{}}
 		result, err := v.run(ctx)
 		if err != nil {
-			return &Verification{Problems: v.badFiles(v.Lineage)}, err
+			wasPruned := func(problem error) bool { return errors.Is(problem, fs.ErrNotExist) }
+			return &Verification{Problems: slices.DeleteFunc(v.badFiles(v.Lineage), wasPruned)}, err
 		}
 		if len(result.Usable.Snapshots)+len(result.Problems) > 0 {
 			return result, nil
@@ -158,6 +160,7 @@ func (v *verifier) record(ctx context.Context, name string, failure error) error
 		if err != nil || current.hasFile(name) {
 			return failure
 		}
+		failure = &FileError{Name: name, Err: fs.ErrNotExist}
 	}
 	v.failures[name] = failure
 	return nil

@@ -203,14 +203,11 @@ func TestVerifyIgnoresFilesThatArePrunedMeanwhile(t *testing.T) {
 }
 
 func TestVerifyReportsFailedStorageSeparatelyFromDamage(t *testing.T) {
-	s, paths := saveFiles(t, "s1 2-2 s2 3-3")
+	s, paths := saveFiles(t, "s1 2-2 s2 3-3") // damaged, pruned, intact, unreachable
 	require.NoError(t, os.Truncate(paths["s1"], 10))
 	r := s.reader()
 	r.Storage = interceptedStorage{Storage: r.Storage, before: func(name string) error {
-		if filepath.Join(s.dir, name) == paths["3-3"] {
-			return syscall.ECONNRESET
-		}
-		return nil
+		return map[string]error{paths["2-2"]: os.ErrNotExist, paths["3-3"]: syscall.ECONNRESET}[filepath.Join(s.dir, name)]
 	}}
 	result, err := r.Verify(t.Context())
 	assert.ErrorIs(t, err, syscall.ECONNRESET)
