@@ -97,6 +97,9 @@ func importCommand() *cli.Command {
 			if err := checkImportArguments(cmd); err != nil {
 				return err
 			}
+			if _, err := snapshotKeys(cmd); err != nil { // even a running etcd needs them, to check the undo file
+				return fmt.Errorf("import: %w; nothing was changed; %s", err, keyAdvice(err, ""))
+			}
 			if sourceURL(cmd) != "" {
 				return withClient(importEtcd)(ctx, cmd)
 			}

@@ -186,7 +186,7 @@ func (r *replacement) canRead(ctx context.Context, name string) bool {
 	defer stopProgress()
 	file, err := openDecrypted(ctx, r.cmd, name)
 	if errors.As(err, new(replay.KeyError)) {
-		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot does not match --%s: %v", keyFileFlagName, err)
+		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot cannot be read: %v; see --%s", err, keyFileFlagName)
 	}
 	if err != nil {
 		return false

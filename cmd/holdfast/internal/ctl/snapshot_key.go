@@ -32,6 +32,9 @@ func keyFileFlag() cli.Flag {
 // keyFileError is an error of the key file itself.
 type keyFileError struct{ error }
 
+// errPlaintextInBucket is the error of an unencrypted file in a bucket that is not named like a scheduled snapshot.
+var errPlaintextInBucket = errors.New(string(replay.ErrNotEncrypted))
+
 // snapshotKeys reads the file of the keyFileFlag. The result is zero if the flag is not set.
 func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
 	name := cmd.String(keyFileFlagName)
@@ -49,6 +52,8 @@ func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
 func keyAdvice(err error, fallback string) string {
 	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
 	switch {
+	case errors.Is(err, errPlaintextInBucket):
+		return "anyone who can write to the bucket could have created it; if you trust the file, download it and specify the local copy"
 	case errors.Is(err, replay.ErrNotEncrypted):
 		return "if the cluster encrypts this backup, the file may be forged; otherwise, unset " + setting
 	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
@@ -57,8 +62,9 @@ func keyAdvice(err error, fallback string) string {
 	return fallback
 }
 
-// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file that
-// may belong to the backup must be encrypted. Other files need not be, because "snapshot save" does not encrypt its output.
+// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file must
+// be encrypted if it is in a bucket or is named like a scheduled snapshot. Other files need not be, because "snapshot save" does
+// not encrypt its output.
 func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
 	keys, err := snapshotKeys(cmd)
 	if err != nil {
@@ -78,7 +84,7 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	case !hasKey:
 		return file, nil
 	case location.Bucket != "": // a forged file could have a name that only resembles a scheduled snapshot's
-		return nil, errors.Join(replay.ErrNotEncrypted, file.Close())
+		return nil, errors.Join(errPlaintextInBucket, file.Close())
 	default:
 		cmdline.Note(cmd, "This file is not encrypted, so the key does not confirm its origin.")
 		return file, nil
