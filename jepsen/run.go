@@ -50,7 +50,8 @@ type Run struct {
 	Rho float64
 	// Tick is the interval at which the leader checks for expired keys.
 	Tick time.Duration
-	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys.
+	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys, and
+	// delay watches. They are ordered by From.
 	Stalls []Stall
 	// SlowSyncs holds the intervals in which cluster time may have stopped, because the leader was waiting for its disk.
 	SlowSyncs []Stall

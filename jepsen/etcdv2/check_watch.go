@@ -217,6 +217,12 @@ func (w *watchCheck) checkSilence(o *jepsen.Operation, t *memberTimes, from uint
 	if n := len(o.EventsAt); n > 0 { // the client may have been slow to read the previous event
 		due = max(due, o.EventsAt[n-1])
 	}
+	// In the simulator, a goroutine that is delayed waits for a stopped clock, while the others keep serving requests.
+	for _, stall := range w.run.Stalls {
+		if stall.From <= due+watchSlack {
+			due = max(due, stall.To)
+		}
+	}
 	witness := t.witness(due)
 	if witness == nil || !t.reachable(due, witness.Return+watchSlack, o.Return) {
 		return

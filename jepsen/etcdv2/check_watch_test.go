@@ -89,6 +89,11 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 			s.chat("", chats)
 		})
 	}
+	// stalled is like silence, but a clock stops just before the watch.
+	stalled := func(s *runBuilder, lasts time.Duration) {
+		s.Run.Stalls = []jepsen.Stall{{From: s.Now, To: s.Now + int64(lasts)}}
+		silence(s, jepsen.Operation{Key: "/w"})
+	}
 	requireDetects(t, "watch", watches1, []corruption{
 		{name: "an event is skipped", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
@@ -158,6 +163,11 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 			want:     "ended without event",
 		},
 		{
+			name:     "a member delivers no events after its clock has resumed",
+			describe: func(s *runBuilder) { stalled(s, 200*time.Millisecond) },
+			want:     "ended without event",
+		},
+		{
 			name:     "401 for what the ring holds",
 			describe: func(s *runBuilder) { watchAt(s, 7).WaitIndex++ },
 			want:     "rejected with code 401: true",
@@ -201,7 +211,8 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 		"on another member that lags": func(s *runBuilder) {
 			silence(s, jepsen.Operation{Key: "/w", Member: at2}).Member = "elsewhere"
 		},
-		"a connection that broke": func(s *runBuilder) { silence(s, jepsen.Operation{Key: "/w"}).Outcome = jepsen.Fail },
+		"a clock that is still stopped": func(s *runBuilder) { stalled(s, 2*time.Second) },
+		"a connection that broke":       func(s *runBuilder) { silence(s, jepsen.Operation{Key: "/w"}).Outcome = jepsen.Fail },
 		"a restarted member": func(s *runBuilder) {
 			silence(s, jepsen.Operation{Key: "/w", Member: at2})
 			s.Now -= 300 * ms
