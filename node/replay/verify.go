@@ -33,7 +33,7 @@ type Verification struct {
 // detect a missing snapshot, or missing log files that pruning could have deleted or that no later file follows.
 //
 // An error means that the verification is incomplete, usually because the storage has failed. The result then has only
-// Problems, with the bad files that were found so far.
+// Problems: the bad files so far, which no second listing has confirmed. It omits missing files, which may have been pruned.
 func (r *Reader) Verify(ctx context.Context) (*Verification, error) {
 	for range maxVerifyAttempts {
 		v := &verifier{Reader: Reader{Storage: r.Storage, Lineage: r.Lineage, Progress: r.Progress}, failures: map[string]error{}}

@@ -207,7 +207,13 @@ func TestVerifyReportsFailedStorageSeparatelyFromDamage(t *testing.T) {
 	require.NoError(t, os.Truncate(paths["s1"], 10))
 	r := s.reader()
 	r.Storage = interceptedStorage{Storage: r.Storage, before: func(name string) error {
-		return map[string]error{paths["2-2"]: os.ErrNotExist, paths["3-3"]: syscall.ECONNRESET}[filepath.Join(s.dir, name)]
+		switch path := filepath.Join(s.dir, name); path {
+		case paths["2-2"]:
+			return errors.Join(syscall.ESTALE, os.RemoveAll(path))
+		case paths["3-3"]:
+			return syscall.ECONNRESET
+		}
+		return nil
 	}}
 	result, err := r.Verify(t.Context())
 	assert.ErrorIs(t, err, syscall.ECONNRESET)
