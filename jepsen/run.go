@@ -82,7 +82,11 @@ type Run struct {
 }
 
 // Stall is an interval, on the history's clock, in which a clock, a disk or a process made no progress.
-type Stall struct{ From, To int64 }
+type Stall struct {
+	From, To int64
+	// Member is the name of the member whose clock was stopped. It is set only in [Run.Stalls].
+	Member string
+}
 
 // Entries returns the first commit of each log index, in order, excluding snapshot restores.
 func (r *Run) Entries() []*Commit {

@@ -22,7 +22,7 @@ func clockStall(n *nemesis, f *injection) (string, func()) {
 // stallClock stops a member's clocks and records the stall, because it can extend the lifetime of keys with a TTL.
 func stallClock(n *nemesis, m *machine, nanos int64) {
 	m.StallClock(nanos)
-	n.s.w.stalls = append(n.s.w.stalls, jepsen.Stall{From: n.s.w.Now(), To: n.s.w.Now() + nanos})
+	n.s.w.stalls = append(n.s.w.stalls, jepsen.Stall{Member: m.Name, From: n.s.w.Now(), To: n.s.w.Now() + nanos})
 }
 
 func clockStep(n *nemesis, f *injection) (string, func()) {

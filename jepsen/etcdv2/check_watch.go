@@ -219,7 +219,7 @@ func (w *watchCheck) checkSilence(o *jepsen.Operation, t *memberTimes, from uint
 	}
 	// In the simulator, a goroutine that is delayed waits for a stopped clock, while the others keep serving requests.
 	for _, stall := range w.run.Stalls {
-		if stall.From <= due+watchSlack {
+		if stall.Member == w.run.MemberName(o.Member) && stall.From <= due+watchSlack {
 			due = max(due, stall.To)
 		}
 	}

@@ -89,9 +89,9 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 			s.chat("", chats)
 		})
 	}
-	// stalled is like silence, but a clock stops just before the watch.
-	stalled := func(s *runBuilder, lasts time.Duration) {
-		s.Run.Stalls = []jepsen.Stall{{From: s.Now, To: s.Now + int64(lasts)}}
+	// stalled is like silence, but a member's clock stops just before a watch on n1.
+	stalled := func(s *runBuilder, member string, lasts time.Duration) {
+		s.Run.Stalls = []jepsen.Stall{{Member: member, From: s.Now, To: s.Now + int64(lasts)}}
 		silence(s, jepsen.Operation{Key: "/w"})
 	}
 	requireDetects(t, "watch", watches1, []corruption{
@@ -164,7 +164,12 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 		},
 		{
 			name:     "a member delivers no events after its clock has resumed",
-			describe: func(s *runBuilder) { stalled(s, 200*time.Millisecond) },
+			describe: func(s *runBuilder) { stalled(s, "n1", 200*time.Millisecond) },
+			want:     "ended without event",
+		},
+		{
+			name:     "a member delivers no events while another member's clock is stopped",
+			describe: func(s *runBuilder) { stalled(s, "n2", 2*time.Second) },
 			want:     "ended without event",
 		},
 		{
@@ -211,7 +216,7 @@ func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 		"on another member that lags": func(s *runBuilder) {
 			silence(s, jepsen.Operation{Key: "/w", Member: at2}).Member = "elsewhere"
 		},
-		"a clock that is still stopped": func(s *runBuilder) { stalled(s, 2*time.Second) },
+		"a clock that is still stopped": func(s *runBuilder) { stalled(s, "n1", 2*time.Second) },
 		"a connection that broke":       func(s *runBuilder) { silence(s, jepsen.Operation{Key: "/w"}).Outcome = jepsen.Fail },
 		"a restarted member": func(s *runBuilder) {
 			silence(s, jepsen.Operation{Key: "/w", Member: at2})

@@ -121,10 +121,10 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		results = append(results, checkStamps(r))
 	}
 	for _, s := range slices.Concat(r.Stalls, r.SlowSyncs) {
-		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
+		h.Stalls = append(h.Stalls, etcdv3.Interval{From: s.From, To: s.To})
 	}
 	for _, s := range r.OverdueSyncs {
-		h.OverdueSyncs = append(h.OverdueSyncs, etcdv3.Interval(s))
+		h.OverdueSyncs = append(h.OverdueSyncs, etcdv3.Interval{From: s.From, To: s.To})
 	}
 	loads := snapshotLoads(r.Commits)
 	reporting := map[string]bool{} // excludes client agents and real processes
