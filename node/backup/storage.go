@@ -102,7 +102,7 @@ func parseLocation(location string) (*url.URL, error) {
 	mayHaveUser := err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""
 	switch {
 	case mayHaveUser && strings.Contains(location, "@"):
-		return nil, reject("location %.200q: the URL must not contain credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in each member's environment",
+		return nil, reject("location %.200q: the URL must not contain credentials; set the bucket's credentials in each member's environment (see docs/guides/backup.md)",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":
 		return nil, reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path",
