@@ -88,6 +88,9 @@ func TestOtherCommandsAndLaterEntriesWaitForSync(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				h := newHungFollower(t)
+				// Otherwise, the previous entry could be in the same batch as the command, and wait too.
+				_, err := h.follower.Linearizable(t.Context())
+				require.NoError(t, err)
 				index := uint64(h.propose(h.leader, command).LogIndex)
 				h.put(h.leader, "/k", "later")
 				time.Sleep(hangTime / 2)
