@@ -95,9 +95,9 @@
 // # Inconsistent data
 //
 //   - Conflict: a leader requests the deletion of committed entries, so it has lost entries or belongs to another
-//     cluster. This member stops serving until its log accepts a leader's entries again (servinggate.go).
+//     cluster. This member stops serving until its log accepts a leader's entries again (read_servinggate.go).
 //   - Diverged: members have different history hashes at one log index. A member whose hash differs from the
 //     majority's stops (package health).
-//   - Broken: a committed entry cannot be applied. This member stops, and applies nothing after it (fsm.go).
+//   - Broken: a committed entry cannot be applied. This member stops, and applies nothing after it (apply_fsm.go).
 //   - Foreign: a peer belongs to another cluster, and is rejected (package guard).
 package replica
