@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/internal/bubble"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
+
+	"github.com/stretchr/testify/require"
 )
 
 // fillLarge writes so much data that no buffer between server and client can contain a whole

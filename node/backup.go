@@ -6,20 +6,20 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/backup"
+	"holdfast/node/backup/schedule"
+	"holdfast/node/backup/tables"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/node/schedule"
 )
 
 // restoreRetryPause is the delay before a failed table restore is resumed.
 const restoreRetryPause = time.Second
 
-// BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
-func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request) (*backup.Result, error) {
+// BackupTables writes a backup of some or all tables, and returns when it is complete. See [tables.Creator.Create].
+func (m *Member) BackupTables(ctx context.Context, c Caller, req tables.Request) (*tables.Result, error) {
 	store := m.tableStore(m.node.proposer(c))
 	result, err := m.backups.Create(ctx, m.backupWriterID(), req, store.View)
-	if err == nil && result.Status == backup.Completed && !result.OmitsKeys {
+	if err == nil && result.Status == tables.Completed && !result.OmitsKeys {
 		if err := schedule.TableBackup.RecordSuccess(ctx, m.replica, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
 				req.BackupID, err)
@@ -39,25 +39,25 @@ func (m *Member) backupWriterID() string {
 }
 
 // BackupProgress describes this member's current or last backup.
-func (m *Member) BackupProgress() backup.Progress { return m.backups.Progress() }
+func (m *Member) BackupProgress() tables.Progress { return m.backups.Progress() }
 
-// ListBackups lists the backups at a location. See [backup.Creator.List].
-func (m *Member) ListBackups(ctx context.Context, location string) (*backup.Listing, error) {
+// ListBackups lists the backups at a location. See [tables.Creator.List].
+func (m *Member) ListBackups(ctx context.Context, location string) (*tables.Listing, error) {
 	listing, err := m.backups.List(ctx, location)
 	return listing, request.Reject(err)
 }
 
-// RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
-// progress. See [backup.Restorer.Start].
+// RestoreTables verifies a backup and starts to restore its tables in the background. [tables.LastRestore] reports the
+// progress. See [tables.Restorer.Start].
 func (m *Member) RestoreTables(
-	ctx context.Context, c Caller, req backup.RestoreRequest,
-) (*backup.RestoreResult, error) {
+	ctx context.Context, c Caller, req tables.RestoreRequest,
+) (*tables.RestoreResult, error) {
 	return m.restores.Start(ctx, req, m.tableStore(m.node.proposer(c)))
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.
-func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestoreProgress, error) {
-	return backup.Cancel(ctx, m.tableStore(m.node.proposer(c)))
+func (m *Member) CancelRestore(ctx context.Context, c Caller) (*tables.RestoreProgress, error) {
+	return tables.Cancel(ctx, m.tableStore(m.node.proposer(c)))
 }
 
 // runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled. A restore that fails
@@ -92,7 +92,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 	}
 }
 
-// tableStore implements backup.Store on behalf of one caller.
+// tableStore implements tables.Store on behalf of one caller.
 type tableStore struct {
 	replica *replica.Replica
 	caller  replica.Caller
@@ -114,12 +114,12 @@ func (s tableStore) View(ctx context.Context) (*kernel.View, error) {
 	return v.View, err
 }
 
-// Restore implements backup.Store.
+// Restore implements tables.Store.
 func (s tableStore) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
 	return s.replica.Restore(ctx, s.caller, id, stage)
 }
 
-// RestoreStep implements backup.Store.
+// RestoreStep implements tables.Store.
 func (s tableStore) RestoreStep(ctx context.Context, step kernel.Command) error {
 	return s.replica.RestoreStep(ctx, s.caller, step)
 }

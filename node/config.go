@@ -7,12 +7,12 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/backup"
+	"holdfast/node/backup/schedule"
 	"holdfast/node/bootstrap"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
-	"holdfast/node/schedule"
 )
 
 // Config configures a node. Only the required fields of [ClusterConfig] must be set.

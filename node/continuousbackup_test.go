@@ -24,9 +24,9 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/backup/replay"
+	"holdfast/node/backup/schedule"
 	"holdfast/node/internal/replica"
-	"holdfast/node/replay"
-	"holdfast/node/schedule"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -14,7 +14,8 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/schedule"
+	"holdfast/node/backup/tables"
 
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/stretchr/testify/assert"
@@ -60,11 +61,11 @@ func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 		assert.Contains(t, n.Warnings()[0], "the disk is nearly full")
 		assert.True(t, n.Health().Members[0].DiskNearlyFull)
 
-		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "a", Location: "file://" + backups})
+		_, err = m.BackupTables(t.Context(), node.Embedder(), tables.Request{BackupID: "a", Location: "file://" + backups})
 		require.NoError(t, err)
 		require.NoError(t, os.Truncate(filepath.Join(backups, "shard-1-t-a.tar.zst"), hugeBytes(t)))
 		next := filepath.Join(backups, "next")
-		_, err = m.BackupTables(t.Context(), node.Embedder(), backup.Request{BackupID: "b", Location: "file://" + next})
+		_, err = m.BackupTables(t.Context(), node.Embedder(), tables.Request{BackupID: "b", Location: "file://" + next})
 		assert.ErrorIs(t, err, node.ErrNoSpace, "the backups have used their share")
 		assert.Empty(t, fileNames(t, next))
 

@@ -9,13 +9,13 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
-	"holdfast/node/backup"
+	"holdfast/node/backup/schedule"
+	"holdfast/node/backup/tables"
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/replica"
-	"holdfast/node/schedule"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )
@@ -41,8 +41,8 @@ type Member struct {
 	clusterMember *cluster.Member
 	replica       *replica.Replica
 	throttle      *throttle
-	backups       *backup.Creator
-	restores      *backup.Restorer
+	backups       *tables.Creator
+	restores      *tables.Restorer
 	schedule      *schedule.Schedule // nil without scheduled snapshots
 	downloads     snapshotSlots
 	upload        uploadFile
@@ -65,15 +65,15 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 		clusterMember: joined,
 		replica:       joined.Replica(),
 		throttle:      newThrottle(joined.Replica()),
-		backups: &backup.Creator{
+		backups: &tables.Creator{
 			Locations: cfg.Backups,
-			Space: func(dir string, earlier func() int64) backup.Space {
+			Space: func(dir string, earlier func() int64) tables.Space {
 				return joined.Replica().Disk().BeginBackup(dir, earlier)
 			},
 			Version: cfg.Build,
 			Log:     cfg.Log.Module("backup"),
 		},
-		restores: &backup.Restorer{
+		restores: &tables.Restorer{
 			Locations: cfg.Backups,
 			Log:       cfg.Log.Module("backup"),
 		},

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"holdfast/kernel/mvcc"
+	"holdfast/node/backup/schedule"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/replica"
-	"holdfast/node/schedule"
 )
 
 // Types that appear in metrics.
@@ -52,10 +52,10 @@ type Stats struct {
 	// LogInterval is the time between uploads of the log, or 0 if they are off.
 	LogInterval time.Duration
 	// LogLag is the lag of those uploads, and Recoverable is the time of the newest recoverable entry. Both are zero on a
-	// follower, and Recoverable stays zero until a new leader has caught up; see [holdfast/node/schedule.LogStatus].
+	// follower, and Recoverable stays zero until a new leader has caught up; see [holdfast/node/backup/schedule.LogStatus].
 	LogLag      time.Duration
 	Recoverable time.Time
-	// BackupStopped is the result of [holdfast/node/schedule.Schedule.Stopped].
+	// BackupStopped is the result of [holdfast/node/backup/schedule.Schedule.Stopped].
 	BackupStopped bool
 }
 

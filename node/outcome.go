@@ -7,6 +7,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
@@ -55,7 +56,7 @@ var rejections = []error{
 	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
 	ErrNoNode, ErrAlive, ErrStillMember, ErrNoConsent, ErrTwoClusters, cluster.ErrClearText,
 	ErrNoCandidate, members.ErrNoSuccessor, replica.ErrEmpty,
-	ErrTooManySnapshots, ErrRestoring, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
+	ErrTooManySnapshots, ErrRestoring, ErrNoSpace, tables.ErrBusy, tables.ErrRestoring,
 }
 
 func isRejection(err error) bool {

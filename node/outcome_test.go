@@ -16,7 +16,7 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/node/internal/request"
 
 	"github.com/stretchr/testify/assert"
@@ -36,7 +36,7 @@ func TestErrorsMapToOutcomes(t *testing.T) {
 		{name: "unknown", err: node.ErrUnknown, want: node.Unknown},
 		{name: "unknown with a temporary cause", err: errors.Join(node.ErrUnknown, node.ErrStopped), want: node.Unknown},
 		{name: "unknown marked as rejected", err: request.Reject(node.ErrUnknown), want: node.Unknown},
-		{name: "canceled restore without a result", err: backup.ErrNoResult, want: node.Unknown},
+		{name: "canceled restore without a result", err: tables.ErrNoResult, want: node.Unknown},
 		{name: "marked as rejected", err: request.Reject(io.ErrUnexpectedEOF), want: node.Rejected},
 		{name: "rejected by the kernel", err: &kernel.Error{Code: kernel.CodeTestFailed}, want: node.Rejected},
 		{name: "invalid user", err: &auth.Error{Reason: auth.Invalid}, want: node.Rejected},
@@ -72,7 +72,7 @@ func TestErrorsWithoutSideEffectsHaveRejectedOutcome(t *testing.T) {
 		_, _, leaseErr := v3.Grant(ctx, 1, 1<<40)
 		_, _, tokenErr := m.CreateToken(ctx, root, "missing", 0)
 		_, _, changeErr := m.ChangeAccess(ctx, root, func(*access.Access) (*access.Access, error) { return nil, io.EOF })
-		missing := backup.Request{BackupID: "b", Location: "file://" + filepath.Join(t.TempDir(), "missing")}
+		missing := tables.Request{BackupID: "b", Location: "file://" + filepath.Join(t.TempDir(), "missing")}
 
 		for name, err := range map[string]error{
 			"v2 invalid path":          write(kernel.KeyCommand{Op: kernel.OpSet, Path: "relative"}),
@@ -95,7 +95,7 @@ func TestErrorsWithoutSideEffectsHaveRejectedOutcome(t *testing.T) {
 			"damaged archive":          restore(strings.NewReader("not an archive")),
 			"broken upload":            restore(iotest.ErrReader(io.ErrClosedPipe)),
 			"backup location":          errorOf(m.BackupTables(ctx, root, missing)),
-			"restore location":         errorOf(m.RestoreTables(ctx, root, backup.RestoreRequest{Request: missing})),
+			"restore location":         errorOf(m.RestoreTables(ctx, root, tables.RestoreRequest{Request: missing})),
 		} {
 			assert.Equal(t, node.Rejected, node.OutcomeOf(err), "%s: %v", name, err)
 		}

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"holdfast/node/backup"
+	"holdfast/node/backup/replay"
+	"holdfast/node/backup/schedule"
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
-	"holdfast/node/replay"
-	"holdfast/node/schedule"
 	"holdfast/transport/latency"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
 	"holdfast/wal/durable"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen/anomaly"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"

@@ -9,8 +9,8 @@ import (
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/kernel"
-	"holdfast/node/archive"
-	"holdfast/node/replay"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
 	"holdfast/sim/plan"

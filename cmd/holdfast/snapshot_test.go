@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rogpeppe/go-internal/testscript"
-
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
+
+	"github.com/rogpeppe/go-internal/testscript"
 )
 
 // archiveCommand is "archive FILE". It always writes the same archive.

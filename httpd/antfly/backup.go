@@ -6,11 +6,11 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/internal/stablejson"
-	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
+
+	"github.com/valyala/fasthttp"
 )
 
 // formats are the accepted names of the only backup format.
@@ -19,7 +19,7 @@ var formats = []string{"", "native", "portable"}
 // createBackup creates a backup and responds when it is complete. The backup is canceled if the client disconnects.
 func createBackup(c call) {
 	var request struct {
-		backup.Request
+		tables.Request
 		Format string `json:"format"`
 	}
 	if !decodeOrReject(c.RequestCtx, &request) {
@@ -53,7 +53,7 @@ func listBackups(c call) {
 // startRestore starts a restore and responds once the backup has been verified. The restore continues in the
 // background, unless it is a dry run.
 func startRestore(c call) {
-	var request backup.RestoreRequest
+	var request tables.RestoreRequest
 	if !decodeOrReject(c.RequestCtx, &request) {
 		return
 	}
@@ -66,7 +66,7 @@ func startRestore(c call) {
 }
 
 func restoreProgress(c call) {
-	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, backup.LastRestore(c.member.Applied()))
+	httpd.SendJSON(c.RequestCtx, fasthttp.StatusOK, tables.LastRestore(c.member.Applied()))
 }
 
 // cancelRestore serves DELETE /restore, and responds with the final progress of the canceled restore.

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
+	"holdfast/node"
+	"holdfast/node/backup/tables"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/node"
-	"holdfast/node/backup"
 )
 
 // Errors in a request body are described in terms of JSON, not Go types.
@@ -40,7 +40,7 @@ func TestUnknownOutcomeReturnsStatus500(t *testing.T) {
 	}
 	for _, advice := range []advice{backupAdvice, secretAdvice} {
 		for _, cause := range []error{
-			backup.ErrBusy, backup.ErrRestoring, node.ErrNoLeader, node.ErrNotReady, node.ErrStopped, node.ErrTimeout,
+			tables.ErrBusy, tables.ErrRestoring, node.ErrNoLeader, node.ErrNotReady, node.ErrStopped, node.ErrTimeout,
 			node.ErrBusy,
 		} {
 			assert.Equal(t, fasthttp.StatusServiceUnavailable, status(advice, cause), cause)
@@ -48,5 +48,5 @@ func TestUnknownOutcomeReturnsStatus500(t *testing.T) {
 				status(advice, fmt.Errorf("%w (%w)", node.ErrUnknown, cause)), cause)
 		}
 	}
-	assert.Equal(t, fasthttp.StatusInternalServerError, status(backupAdvice, backup.ErrNoResult))
+	assert.Equal(t, fasthttp.StatusInternalServerError, status(backupAdvice, tables.ErrNoResult))
 }

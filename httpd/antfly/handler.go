@@ -7,13 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/node/keystore"
+
+	"github.com/valyala/fasthttp"
 )
 
 // prefixes are the old and the new base path of the API.
@@ -191,7 +192,7 @@ func (c call) respond(status int, result any, err error, advice advice) {
 		sendError(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, node.ErrForbidden):
 		sendError(ctx, fasthttp.StatusForbidden, permissionDenied)
-	case node.Temporary(err) != nil || errors.Is(err, backup.ErrBusy) || errors.Is(err, backup.ErrRestoring):
+	case node.Temporary(err) != nil || errors.Is(err, tables.ErrBusy) || errors.Is(err, tables.ErrRestoring):
 		if advice.retryAfter != "" {
 			ctx.Response.Header.Set(fasthttp.HeaderRetryAfter, advice.retryAfter)
 		}

@@ -7,7 +7,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/node/health"
 	"holdfast/transport"
 
@@ -32,7 +32,7 @@ type status struct {
 	// Confirmed is copied from [health.Report.Confirmed].
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Restore is the most recent table restore. It is null if there was none, or if authentication is enabled.
-	Restore *backup.RestoreProgress `json:"restore"`
+	Restore *tables.RestoreProgress `json:"restore"`
 	// GuestAccess is present while authentication is on.
 	GuestAccess *auth.GuestAccess `json:"guest_access,omitempty"`
 }
@@ -92,7 +92,7 @@ func newStatus(report health.Report, view *kernel.View, cluster transport.Cluste
 		response.AuthEnabled = view.Access.Enabled
 		// Any user may read the status, but table names are only for root, which can use GET /restore.
 		if !response.AuthEnabled {
-			response.Restore = backup.LastRestore(view)
+			response.Restore = tables.LastRestore(view)
 		}
 	}
 	for _, m := range report.Members {

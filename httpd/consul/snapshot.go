@@ -8,13 +8,13 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/node/health"
+
+	"github.com/valyala/fasthttp"
 )
 
 // serveSnapshot serves /v1/snapshot. A GET downloads the whole state as an archive, and a PUT restores one.

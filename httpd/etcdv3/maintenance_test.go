@@ -8,6 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+	"holdfast/node"
+	"holdfast/node/backup/archive"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -16,11 +21,6 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-
-	"holdfast/httpd"
-	"holdfast/internal/bubble"
-	"holdfast/node"
-	"holdfast/node/archive"
 )
 
 // saveSnapshot returns the file that Config.WriteSnapshot writes, which is an archive in these tests.

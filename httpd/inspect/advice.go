@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/internal/render"
 	"holdfast/node"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 )
 
 // backupAdvice explains how to restore keys from the backup. Only the root role may receive it.

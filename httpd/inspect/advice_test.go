@@ -6,8 +6,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 
 	"github.com/stretchr/testify/assert"
 )

@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/render"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/backup/replay"
 	"holdfast/node/changes"
-	"holdfast/node/replay"
 
 	"github.com/valyala/fasthttp"
 )

@@ -6,8 +6,8 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 
 	"github.com/valyala/fasthttp"
 )

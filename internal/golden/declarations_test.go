@@ -28,7 +28,7 @@ var (
 	formatConstants = regexp.MustCompile(`(Version|[fF]ormat|Magic|Prefix|Lane|Chars)$|^(status|Proto|[kK]ind)[A-Z]|^responseBit$`)
 	// limitConstants matches the sizes and limits of packages with decoders. A reader rejects data that exceeds its limits.
 	limitConstants = regexp.MustCompile(
-		`^holdfast/(transport.*|wal|internal/subtree|node/(archive|backup|gossip|keystore|replay|internal/(datadir|forward|request)))` +
+		`^holdfast/(transport.*|wal|internal/subtree|node/(backup|backup/(archive|replay|tables)|gossip|keystore|internal/(datadir|forward|request)))` +
 			`\.([mM]ax\w+|\w+(Bytes|Window))$`)
 	// reflectiveCodecs matches the functions whose encoding follows from the type of their last argument.
 	reflectiveCodecs = regexp.MustCompile(`json\.(Marshal|Unmarshal|\w+\)\.(En|De)code)$|binary\.(Append|Write)$|\.createJSON$`)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 )
 
 const (

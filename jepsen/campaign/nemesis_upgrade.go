@@ -15,7 +15,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 )
 
 // upgrade follows docs/guides/upgrades.md, from Config.PreviousPath to Config.Program. It abandons an upgrade before the last

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/internal/runtest"
 	"holdfast/jepsen/internal/values"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 // respondToSave returns the response to a Save of the current state.

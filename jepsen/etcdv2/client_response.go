@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen"
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
+
+	"github.com/valyala/fasthttp"
 )
 
 // ErrResponse indicates a response that does not conform to the API.

@@ -16,7 +16,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

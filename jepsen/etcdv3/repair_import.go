@@ -9,7 +9,7 @@ import (
 
 	httpclient "holdfast/internal/client"
 	"holdfast/internal/subtree"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/node/changes"
 )
 

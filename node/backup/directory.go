@@ -17,8 +17,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// directory is a Storage on the local file system. Paths are relative to a root that symlinks cannot escape.
-type directory struct {
+// Directory is a Storage on the local file system. Paths are relative to a root that symlinks cannot escape.
+type Directory struct {
 	root   *os.Root
 	path   string
 	writer string
@@ -29,7 +29,7 @@ type directory struct {
 func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	name = filepath.Clean(name)
 	if len(allowed) == 0 {
-		return nil, reject(
+		return nil, Reject(
 			"location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s",
 			name, name)
 	}
@@ -55,14 +55,14 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		if err != nil {
 			if isInvalidPath(err) {
-				err = reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s",
-					name, stripPath(err), strings.Join(allowed, ", "))
+				err = Reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s",
+					name, StripPath(err), strings.Join(allowed, ", "))
 			} else {
-				err = fmt.Errorf("location %s: %w", name, stripPath(err))
+				err = fmt.Errorf("location %s: %w", name, StripPath(err))
 			}
 			return nil, errors.Join(err, root.Close())
 		}
-		d := &directory{root: root, path: relative, writer: writer}
+		d := &Directory{root: root, path: relative, writer: writer}
 		if writer != "" {
 			if err := d.syncAncestors(); err != nil {
 				return nil, errors.Join(fmt.Errorf("location %s: %w", name, err), root.Close())
@@ -74,7 +74,7 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible",
 			name, resolveErr)
 	}
-	return nil, reject("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
+	return nil, Reject("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
 		name, strings.Join(allowed, ", "))
 }
 
@@ -86,13 +86,13 @@ func OpenDirectory(name, writer string) (Storage, error) {
 		return nil, err
 	}
 	if writer != "" {
-		_ = root.Remove(temporaryName(writer)) // if it remains, Create fails
+		_ = root.Remove(TemporaryName(writer)) // if it remains, Create fails
 	}
-	return &directory{root: root, path: ".", writer: writer}, nil
+	return &Directory{root: root, path: ".", writer: writer}, nil
 }
 
-// stripPath strips the operation and path from an *fs.PathError.
-func stripPath(err error) error {
+// StripPath strips the operation and path from an *fs.PathError.
+func StripPath(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		return path.Err
@@ -125,7 +125,7 @@ func relativePath(dir, name string) (relative string, ok bool, err error) {
 		return "", false, nil
 	}
 	if err != nil {
-		return "", false, stripPath(err)
+		return "", false, StripPath(err)
 	}
 	relative, ok = pathWithin(resolvedDir, name)
 	return relative, ok, nil
@@ -140,14 +140,15 @@ func pathWithin(dir, name string) (relative string, ok bool) {
 	return relative, true
 }
 
-func temporaryName(writer string) string { return ".holdfast-" + writer + ".tmp" }
+// TemporaryName returns the name under which a [Directory] keeps the incomplete file of a writer.
+func TemporaryName(writer string) string { return ".holdfast-" + writer + ".tmp" }
 
 // Create implements Storage. The file has a temporary name until it is complete.
-func (d *directory) Create(ctx context.Context, name string, write func(io.Writer) error) (err error) {
+func (d *Directory) Create(ctx context.Context, name string, write func(io.Writer) error) (err error) {
 	if err := d.createParent(name); err != nil {
 		return err
 	}
-	temporary := path.Join(d.path, temporaryName(d.writer))
+	temporary := path.Join(d.path, TemporaryName(d.writer))
 	f, err := d.root.OpenFile(temporary, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -169,7 +170,7 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 }
 
 // publish gives a temporary file its final name. It uses a hard link, which unlike a rename never replaces a file.
-func (d *directory) publish(temporary, name string) error {
+func (d *Directory) publish(temporary, name string) error {
 	err := d.root.Link(temporary, name)
 	switch {
 	case err == nil:
@@ -181,7 +182,7 @@ func (d *directory) publish(temporary, name string) error {
 }
 
 // rename is the fallback for file systems without hard links. It first reserves the name with an empty file.
-func (d *directory) rename(temporary, name string) error {
+func (d *Directory) rename(temporary, name string) error {
 	f, err := d.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -196,7 +197,7 @@ func (d *directory) rename(temporary, name string) error {
 }
 
 // createParent creates the subdirectory in the name of a file, if there is one.
-func (d *directory) createParent(name string) error {
+func (d *Directory) createParent(name string) error {
 	dir := path.Dir(name)
 	if dir == "." {
 		return nil
@@ -208,12 +209,12 @@ func (d *directory) createParent(name string) error {
 }
 
 // syncParent flushes the directory entry of a file to disk.
-func (d *directory) syncParent(name string) error {
+func (d *Directory) syncParent(name string) error {
 	return d.syncDir(path.Join(d.path, path.Dir(name)))
 }
 
 // syncAncestors syncs all ancestors of the directory, which this process or a crashed one may have just created.
-func (d *directory) syncAncestors() error {
+func (d *Directory) syncAncestors() error {
 	for name := d.path; name != "."; {
 		name = path.Dir(name)
 		if err := d.syncDir(name); err != nil {
@@ -223,7 +224,7 @@ func (d *directory) syncAncestors() error {
 	return nil
 }
 
-func (d *directory) syncDir(dir string) error {
+func (d *Directory) syncDir(dir string) error {
 	f, err := d.root.Open(dir)
 	if err != nil {
 		return err
@@ -232,12 +233,12 @@ func (d *directory) syncDir(dir string) error {
 }
 
 // Open implements Storage.
-func (d *directory) Open(_ context.Context, name string) (io.ReadCloser, error) {
+func (d *Directory) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	return d.root.Open(path.Join(d.path, name))
 }
 
 // Remove implements Storage.
-func (d *directory) Remove(_ context.Context, name string) error {
+func (d *Directory) Remove(_ context.Context, name string) error {
 	if err := d.root.Remove(path.Join(d.path, name)); err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func (d *directory) Remove(_ context.Context, name string) error {
 }
 
 // Find implements Storage.
-func (d *directory) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error] {
+func (d *Directory) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error] {
 	return func(yield func(File, error) bool) {
 		files, err := fs.Sub(d.root.FS(), d.path)
 		if err != nil {
@@ -297,31 +298,13 @@ func describeFile(files fs.FS, name string, walkErr error) File {
 }
 
 // Close closes the root.
-func (d *directory) Close() error { return d.root.Close() }
+func (d *Directory) Close() error { return d.root.Close() }
 
-// backupBytes returns the size of the table backups under the allowed directory that contains d, because each backup may
-// have a subdirectory of its own.
-func (d *directory) backupBytes(ctx context.Context) (bytes int64) {
-	top := directory{root: d.root, path: "."}
-	shards, _ := FindAll(ctx, &top, shardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
-	for _, shard := range shards {
-		bytes += shard.Size
-	}
-	return bytes
-}
+// Path returns the directory's path in the file system.
+func (d *Directory) Path() string { return filepath.Join(d.root.Name(), d.path) }
 
-// limitedDirectory is a directory whose new files are limited by a Space.
-type limitedDirectory struct {
-	*directory
-	space Space
-}
-
-// Create implements Storage.
-func (d limitedDirectory) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	return d.directory.Create(ctx, name, func(file io.Writer) error {
-		return write(d.space.Writer(file))
-	})
-}
+// Root returns the allowed directory that contains d. It is valid until d is closed, and must not be closed itself.
+func (d *Directory) Root() Storage { return &Directory{root: d.root, path: "."} }
 
 // contextWriter is a writer that fails once its context is done.
 type contextWriter struct {

@@ -1,14 +1,12 @@
-// Package backup backs up tables to a directory or bucket, using the file layout of Antfly's cluster backups:
+// Package backup provides what all kinds of backup share: a [Storage], which is a local [Directory] or a bucket, and the
+// order of a listing ([SortByPosition]). The backups themselves are in its subpackages:
 //
-//	{backup_id}-cluster-metadata.json        the manifest, see [Manifest]
-//	{table}-{backup_id}-metadata.json        one table, see [TableMetadata]
-//	shard-N-{table}-{backup_id}.tar.zst      a range of its keys and leases
+//   - A snapshot is one file with the whole store, as "holdfast snapshot save" writes it. Package archive defines it.
+//   - The continuous backup consists of snapshots and the log entries between them, and allows recovery to any point in
+//     time. Package schedule writes it on the leader; uploader.go copies the log. Package replay defines its files,
+//     verifies them, and rebuilds past states.
+//   - A table backup contains selected top-level prefixes, in the layout of Antfly's cluster backups. Package tables creates
+//     and restores it.
 //
-// A table is a top-level name in both key spaces; see [kernel.RootTable].
-//
-// All tables in a backup come from the same point in time. The manifest is written last, and a backup exists only once
-// it has a manifest. Files are never overwritten, and a failed backup's files are removed. Keys and values are streamed,
-// not copied in memory.
-//
-// docs/internals/formats.md describes the files.
+// S3 is implemented in cmd/holdfast/internal/bucket. docs/guides/backup.md is the user guide.
 package backup

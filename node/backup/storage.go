@@ -6,7 +6,6 @@ import (
 	"io"
 	"iter"
 	"net/url"
-	"path"
 	"strings"
 	"time"
 )
@@ -43,7 +42,7 @@ type File struct {
 const MaxFound = 100_000
 
 // ErrTooMany is returned when a listing is too large.
-var ErrTooMany = reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
+var ErrTooMany = Reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
 
 // FindAll returns the results of Storage.Find for the top level. It returns ErrTooMany if there are more than MaxFound.
 func FindAll(ctx context.Context, storage Storage, suffix string, recursive bool) (found []File, _ error) {
@@ -73,8 +72,9 @@ type BucketOpener interface {
 	Open(ctx context.Context, bucket, prefix string) (Storage, error)
 }
 
-// open returns the storage for a location. Callers that create files pass a random writer ID; see attempt.
-func (l *Locations) open(ctx context.Context, location, writer string) (Storage, error) {
+// Open returns the storage for a location. Callers that create files pass a random writer ID; see [TemporaryName]. The
+// error is a [RequestError] if the location is invalid or not allowed.
+func (l *Locations) Open(ctx context.Context, location, writer string) (Storage, error) {
 	u, err := parseLocation(location)
 	if err != nil {
 		return nil, err
@@ -86,11 +86,11 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	case u.Scheme == "s3" && u.Host != "" && l.S3 != nil:
 		s, err := l.S3.Open(ctx, u.Host, strings.Trim(u.Path, "/"))
 		if err != nil {
-			return nil, reject("location %.200s: %v; check the URL", location, err)
+			return nil, Reject("location %.200s: %v; check the URL", location, err)
 		}
 		return s, nil
 	}
-	return nil, reject(
+	return nil, Reject(
 		"location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path",
 		location)
 }
@@ -102,17 +102,17 @@ func parseLocation(location string) (*url.URL, error) {
 	mayHaveUser := err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""
 	switch {
 	case mayHaveUser && strings.Contains(location, "@"):
-		return nil, reject("location %.200q: the URL must not contain credentials; set the bucket's credentials in each member's environment (see docs/guides/backup.md)",
+		return nil, Reject("location %.200q: the URL must not contain credentials; set the bucket's credentials in each member's environment (see docs/guides/backup.md)",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":
-		return nil, reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path",
+		return nil, Reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path",
 			withoutUser(location))
 	}
 	return u, nil
 }
 
-// redacted returns location in a form that is safe to log.
-func redacted(location string) string {
+// Redacted returns location in a form that is safe to log.
+func Redacted(location string) string {
 	if _, err := parseLocation(location); err != nil {
 		return withoutUser(location)
 	}
@@ -132,41 +132,19 @@ func withoutUser(location string) string {
 	return prefix + hostAndPath
 }
 
-// isFile reports whether location is a local directory, which other members may be unable to access.
-func isFile(location string) bool { return strings.HasPrefix(strings.ToLower(location), "file:") }
-
-// joinLocation returns the URL of the file name under location.
-func joinLocation(location, name string) string {
-	u, err := url.Parse(location)
-	if err != nil {
-		return location
-	}
-	for part := range strings.SplitSeq(name, "/") {
-		u = u.JoinPath(url.PathEscape(part))
-	}
-	return u.String()
-}
-
-// parentLocation returns the URL of the directory that contains name, relative to location.
-func parentLocation(location, name string) string {
-	if dir := path.Dir(name); dir != "." {
-		return joinLocation(location, dir)
-	}
-	return location
-}
-
 // RequestError is the error for an invalid request. Nothing was changed.
 type RequestError struct {
 	Message string
-	cause   error // may be nil
+	Cause   error // may be nil
 }
 
 // Error implements error.
 func (e *RequestError) Error() string { return e.Message }
 
 // Unwrap returns the cause.
-func (e *RequestError) Unwrap() error { return e.cause }
+func (e *RequestError) Unwrap() error { return e.Cause }
 
-func reject(format string, args ...any) error {
+// Reject returns a [RequestError] with a formatted message.
+func Reject(format string, args ...any) error {
 	return &RequestError{Message: fmt.Sprintf(format, args...)}
 }

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/fair"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/datadir"
 )

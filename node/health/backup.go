@@ -20,7 +20,7 @@ type Backup struct {
 	End BackupPoint `json:"end,omitzero"`
 }
 
-// BackupRange is the JSON form of [holdfast/node/replay.Range].
+// BackupRange is the JSON form of [holdfast/node/backup/replay.Range].
 type BackupRange struct {
 	First BackupPoint `json:"first"`
 	Last  BackupPoint `json:"last"`
@@ -32,7 +32,7 @@ type BackupGap struct {
 	Before BackupPoint `json:"before,omitzero"`
 }
 
-// BackupPoint is the JSON form of [holdfast/node/replay.Point].
+// BackupPoint is the JSON form of [holdfast/node/backup/replay.Point].
 type BackupPoint struct {
 	Index    kernel.LogIndex `json:"index,string"`
 	Revision int64           `json:"revision,string"`

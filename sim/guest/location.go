@@ -16,8 +16,8 @@ import (
 
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/replay"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/replay"
+	"holdfast/node/backup/schedule"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
 )

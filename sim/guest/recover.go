@@ -19,7 +19,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/sim/internal/note"
 	"holdfast/transport/transporttest"
 )

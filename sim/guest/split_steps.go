@@ -17,7 +17,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/schedule"
 	"holdfast/wal/durable"
 
 	"github.com/valyala/fasthttp"

@@ -14,7 +14,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
 	"holdfast/transport/transporttest"

@@ -25,10 +25,10 @@ func Folders() []string {
 		"node/internal/replica", "internal/logs", "node/internal/watch", "httpd/etcdv3", "node/internal/members", "node/health",
 		"node/internal/forward", "node/internal/guard", "node/internal/metric", "node/internal/timing",
 		"node/internal/cluster", "node/internal/datadir", "node/internal/formation",
-		"node/backup", "node/keystore", "wal", "wal/durable",
+		"node/backup/tables", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "internal/fair", "transport/latency", "transport/link", "transport/peer", "transport/raftrpc",
 		"httpd", "httpd/agent", "httpd/etcdv2",
-		"node", "node/auth", "node/bootstrap", "node/gossip", "node/load", "node/schedule",
+		"node", "node/auth", "node/bootstrap", "node/gossip", "node/load", "node/backup/schedule",
 	}
 }
 

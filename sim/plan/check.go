@@ -11,7 +11,7 @@ import (
 	"holdfast/jepsen/suite"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/schedule"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"

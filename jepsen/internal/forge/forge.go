@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 )
 
 // OtherLineage returns a copy of the archive that appears to come from another cluster. Only the lineage differs, so

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
-	"holdfast/node/replay"
 	"holdfast/transport/peer"
 )
 

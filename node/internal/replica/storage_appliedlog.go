@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"holdfast/kernel"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 
 	"github.com/hashicorp/raft"
 )

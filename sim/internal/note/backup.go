@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 )
 
 // StallTimeout is the time after which a member abandons a request to the snapshot location.

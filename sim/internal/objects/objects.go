@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"holdfast/node/backup"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 )
 
 // IP and Addr identify the machine that relays requests from the simulated network to the host.

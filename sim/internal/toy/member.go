@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/sim/client"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"

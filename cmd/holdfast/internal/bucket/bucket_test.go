@@ -21,6 +21,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/transport/transporttest"
 
 	"github.com/johannesboyne/gofakes3"
@@ -311,10 +312,10 @@ func TestFailedBackupRemovesOrReportsFiles(t *testing.T) {
 		require.NoError(t, err)
 		_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, 0, [][]byte{wire}))
 		require.NoError(t, err)
-		b := &backup.Creator{Locations: backup.Locations{S3: s}}
+		b := &tables.Creator{Locations: backup.Locations{S3: s}}
 		view := func(context.Context) (*kernel.View, error) { return state.View(), nil }
 		create := func(id string) error {
-			_, err := b.Create(t.Context(), "", backup.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
+			_, err := b.Create(t.Context(), "", tables.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
 			return err
 		}
 		// Fail on the first, a middle, and the last file.

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 
 	"github.com/stretchr/testify/require"
 )
@@ -87,7 +88,7 @@ func TestListReadsConcurrently(t *testing.T) {
 			}
 			return false
 		})
-		b := backup.Creator{Locations: backup.Locations{S3: s}}
+		b := tables.Creator{Locations: backup.Locations{S3: s}}
 		listing, err := b.List(t.Context(), "s3://"+testBucket)
 		require.NoError(t, err)
 		require.Len(t, listing.Warnings, count)

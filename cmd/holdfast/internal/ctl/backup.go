@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
-	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 
 	"github.com/urfave/cli/v3"
 )
@@ -76,12 +76,12 @@ func tablesFlag(verb string) cli.Flag {
 
 // backupCreate implements "backup create". It fails unless every table was saved.
 func backupCreate(ctx context.Context, cmd *cli.Command) error {
-	request := backup.Request{
+	request := tables.Request{
 		BackupID: cmd.String("backup-id"),
 		Location: cmd.String("location"),
 		Tables:   cmd.StringSlice("tables"),
 	}
-	var result backup.Result
+	var result tables.Result
 	body, err := longManagementRequest(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
 	if err != nil {
 		return err
@@ -89,18 +89,18 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	printWarnings(cmd, result.Warnings)
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		err = printRaw(cmd.Root().Writer, body)
-	} else if result.Status == backup.Completed {
+	} else if result.Status == tables.Completed {
 		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), request.Location))
 	}
 	if err != nil {
 		return err
 	}
-	if result.Status == backup.Completed {
+	if result.Status == tables.Completed {
 		return nil
 	}
 	var failures []string
 	for _, table := range result.Tables {
-		if table.Status != backup.Completed {
+		if table.Status != tables.Completed {
 			failures = append(failures, table.Name+": "+table.Error)
 		}
 	}
@@ -199,12 +199,12 @@ func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(con
 
 // backupProgress returns the progress line of the running backup, or "" if there is none or the request fails.
 func backupProgress(ctx context.Context, c *client.Client) string {
-	var progress backup.Progress
+	var progress tables.Progress
 	body, err := c.AntflyLong(ctx, http.MethodGet, "/backup", nil, nil)
 	if err != nil {
 		return ""
 	}
-	if err := json.Unmarshal(body, &progress); err != nil || progress.Status != backup.Running {
+	if err := json.Unmarshal(body, &progress); err != nil || progress.Status != tables.Running {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d tables, %d keys", progress.TablesDone, progress.Tables, progress.Keys)
@@ -247,7 +247,7 @@ func managementError(cmd *cli.Command, c *client.Client, err error) error {
 
 // backupList implements "backup list".
 func backupList(ctx context.Context, cmd *cli.Command) error {
-	var list backup.Listing
+	var list tables.Listing
 	timeout := timeoutOr(cmd, listTimeout)
 	body, err := managementGet(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
 	if err != nil {
@@ -267,7 +267,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 
 // backupStatus implements "backup status".
 func backupStatus(ctx context.Context, cmd *cli.Command) error {
-	var progress backup.Progress
+	var progress tables.Progress
 	body, err := managementGet(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &progress)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
-	"holdfast/node/backup"
+	"holdfast/node/backup/tables"
 	"holdfast/node/changes"
 
 	"github.com/urfave/cli/v3"
@@ -41,9 +41,9 @@ func restoreCommand() *cli.Command {
 			location,
 			tablesFlag("restore"),
 			&cli.StringFlag{
-				Name: "mode", Value: backup.FailIfExists, Local: true,
+				Name: "mode", Value: tables.FailIfExists, Local: true,
 				Usage: "`MODE` for existing tables: " +
-					strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
+					strings.Join([]string{tables.FailIfExists, tables.SkipIfExists, tables.Overwrite}, ", "),
 			},
 			dryRunFlag(),
 			removalFlag(),
@@ -75,8 +75,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 			return program.Usage(cmd, "--%s is missing", name)
 		}
 	}
-	request := backup.RestoreRequest{
-		Request: backup.Request{
+	request := tables.RestoreRequest{
+		Request: tables.Request{
 			BackupID: cmd.String("backup-id"),
 			Location: cmd.String("location"),
 			Tables:   cmd.StringSlice("tables"),
@@ -89,7 +89,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	}
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
-	var started backup.RestoreResult
+	var started tables.RestoreResult
 	body, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
 	if err != nil && strings.Contains(err.Error(), changes.AllSkipped) { // this API has no error codes
 		return cmp.Or(previewRestore(ctx, cmd, request), err) // the preview names the keys
@@ -105,7 +105,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	}
 	if request.DryRun {
 		for _, table := range started.Tables {
-			if table.Status == backup.Skipped {
+			if table.Status == tables.Skipped {
 				cmdline.Note(cmd, "Table %s exists, and would be skipped.\n", printableKey(table.Name))
 			}
 		}
@@ -121,7 +121,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err := printTextOrJSON(cmd, result, describeRestore(result)); err != nil {
 		return err
 	}
-	if result.Status == backup.Completed {
+	if result.Status == tables.Completed {
 		return nil
 	}
 	return commandError("restore", request.BackupID, errors.New("not all tables were restored"),
@@ -131,11 +131,11 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 // promptsForOverwrite reports whether a restore asks for confirmation. Without a terminal it does not, so that scripts for
 // Antfly keep working.
 func promptsForOverwrite(cmd *cli.Command) bool {
-	return cmd.String("mode") == backup.Overwrite && isInteractive(cmd) && !cmd.Bool("yes") && !cmd.Bool("dry-run")
+	return cmd.String("mode") == tables.Overwrite && isInteractive(cmd) && !cmd.Bool("yes") && !cmd.Bool("dry-run")
 }
 
 // confirmOverwrite shows the preview of a restore that replaces tables, and asks whether to apply it.
-func confirmOverwrite(ctx context.Context, cmd *cli.Command, request backup.RestoreRequest) error {
+func confirmOverwrite(ctx context.Context, cmd *cli.Command, request tables.RestoreRequest) error {
 	if !promptsForOverwrite(cmd) {
 		return nil
 	}
@@ -146,9 +146,9 @@ func confirmOverwrite(ctx context.Context, cmd *cli.Command, request backup.Rest
 }
 
 // previewRestore shows the preview of a restore, and fails if it has an obstacle.
-func previewRestore(ctx context.Context, cmd *cli.Command, request backup.RestoreRequest) error {
+func previewRestore(ctx context.Context, cmd *cli.Command, request tables.RestoreRequest) error {
 	request.DryRun = true
-	var result backup.RestoreResult
+	var result tables.RestoreResult
 	if _, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &result, restoreLine); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 			return program.Usage(cmd, "--cancel cannot be combined with --%s", name)
 		}
 	}
-	var ended backup.RestoreProgress
+	var ended tables.RestoreProgress
 	if _, err := longManagementRequest(ctx, cmd, http.MethodDelete, "/restore", nil, &ended, restoreLine); err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ const unreachableTimeout = time.Minute
 
 // awaitRestore polls until a restore finishes. Any member can report its status, but a lagging member may still report
 // the previous restore, and the result is lost once the next restore starts.
-func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.RestoreResult) (*backup.RestoreProgress, error) {
+func awaitRestore(ctx context.Context, cmd *cli.Command, started *tables.RestoreResult) (*tables.RestoreProgress, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		progress, err := restoreProgress(ctx, c)
 		hasJob := err == nil && progress != nil
 		switch {
-		case hasJob && progress.JobID == started.JobID && progress.Status != backup.Running:
+		case hasJob && progress.JobID == started.JobID && progress.Status != tables.Running:
 			return progress, nil
 		case hasJob && progress.JobID != started.JobID && progress.Revision > started.Revision:
 			return nil, commandError("restore", c.Endpoints()[0],
@@ -215,7 +215,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 }
 
 // restoreProgress returns the cluster's current or most recent restore, or nil if there is none.
-func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestoreProgress, err error) {
+func restoreProgress(ctx context.Context, c *client.Client) (p *tables.RestoreProgress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdline.DefaultTimeout)
 	defer cancel()
 	body, err := c.AntflyLong(ctx, http.MethodGet, "/restore", nil, nil)
@@ -228,11 +228,11 @@ func restoreProgress(ctx context.Context, c *client.Client) (p *backup.RestorePr
 // restoreLine returns the progress line for a running restore.
 func restoreLine(ctx context.Context, c *client.Client) string {
 	progress, err := restoreProgress(ctx, c)
-	if err != nil || progress == nil || progress.Status != backup.Running {
+	if err != nil || progress == nil || progress.Status != tables.Running {
 		return ""
 	}
 	for _, table := range progress.Tables {
-		if table.State == backup.Copying {
+		if table.State == tables.Copying {
 			return fmt.Sprintf("%s %s, %d of %d keys", table.State, table.Name, table.KeysDone, table.Keys)
 		}
 	}
@@ -240,11 +240,11 @@ func restoreLine(ctx context.Context, c *client.Client) string {
 }
 
 // describeRestore returns one line for each table, with its state and any error.
-func describeRestore(progress *backup.RestoreProgress) string {
+func describeRestore(progress *tables.RestoreProgress) string {
 	var text strings.Builder
 	for _, table := range progress.Tables {
 		fmt.Fprintf(&text, "%s: %s", printableKey(table.Name), table.State)
-		if table.State == backup.Completed {
+		if table.State == tables.Completed {
 			fmt.Fprintf(&text, ", %d keys", table.Keys-table.KeysSkipped)
 			if table.KeysSkipped > 0 {
 				fmt.Fprintf(&text, " (%d more skipped)", table.KeysSkipped)

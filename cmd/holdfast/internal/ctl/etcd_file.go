@@ -16,7 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/urfave/cli/v3"

@@ -15,8 +15,8 @@ import (
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
 	"holdfast/kernel/repair"
+	"holdfast/node/backup/replay"
 	"holdfast/node/changes"
-	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )

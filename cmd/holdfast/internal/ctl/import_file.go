@@ -21,7 +21,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/subtree"
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 	"holdfast/node/changes"
 
 	"github.com/urfave/cli/v3"

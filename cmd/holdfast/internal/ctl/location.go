@@ -20,8 +20,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/backup"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )

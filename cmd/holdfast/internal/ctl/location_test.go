@@ -9,7 +9,7 @@ import (
 	"holdfast/httpd/inspect"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -12,7 +12,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
 )

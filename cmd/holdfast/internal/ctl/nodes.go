@@ -21,8 +21,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
+	"holdfast/node/backup/replay"
 	"holdfast/node/gossip"
-	"holdfast/node/replay"
 
 	"github.com/urfave/cli/v3"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 )
 
 // describeRanges returns a line for each range of a lineage that can be recovered, and for each gap. end is the newest point

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
-	"holdfast/node/replay"
+	"holdfast/node/backup/replay"
 
 	"github.com/stretchr/testify/assert"
 )

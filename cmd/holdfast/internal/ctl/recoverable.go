@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"holdfast/httpd/inspect"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 )
 
 // describeLocations returns what can be recovered from the locations of a running cluster, and its log interval.

@@ -24,9 +24,9 @@ import (
 	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v3"

@@ -21,9 +21,9 @@ import (
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
 	"holdfast/kernel"
-	"holdfast/node/archive"
 	"holdfast/node/backup"
-	"holdfast/node/replay"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
 )

@@ -10,8 +10,8 @@ import (
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/node/archive"
-	"holdfast/node/replay"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
 )

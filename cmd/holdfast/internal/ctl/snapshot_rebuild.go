@@ -17,8 +17,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/node/archive"
-	"holdfast/node/replay"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
 	"holdfast/wal/durable"
 
 	"github.com/urfave/cli/v3"

@@ -14,7 +14,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/kernel"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 
 	"github.com/urfave/cli/v3"
 )

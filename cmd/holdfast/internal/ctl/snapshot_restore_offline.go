@@ -13,7 +13,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 
 	"github.com/urfave/cli/v3"
 )

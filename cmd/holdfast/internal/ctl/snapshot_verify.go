@@ -11,8 +11,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/logs"
+	"holdfast/node/backup/replay"
 	"holdfast/node/health"
-	"holdfast/node/replay"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v3"

@@ -25,7 +25,7 @@ import (
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/schedule"
 	"holdfast/transport/certs"
 
 	"github.com/hashicorp/go-hclog"

@@ -13,8 +13,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/replay"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/replay"
+	"holdfast/node/backup/schedule"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"

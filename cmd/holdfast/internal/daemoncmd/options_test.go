@@ -13,7 +13,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/schedule"
+	"holdfast/node/backup/schedule"
 	"holdfast/transport/certs"
 
 	"github.com/hashicorp/go-hclog"

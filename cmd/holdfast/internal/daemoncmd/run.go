@@ -32,10 +32,10 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
+	"holdfast/node/backup/replay"
 	"holdfast/node/bootstrap"
 	"holdfast/node/gossip"
 	"holdfast/node/keystore"
-	"holdfast/node/replay"
 	"holdfast/transport"
 )
 

@@ -14,7 +14,7 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
-	"holdfast/node/archive"
+	"holdfast/node/backup/archive"
 )
 
 // Download returns the current state of a Holdfast cluster. Unlike a listing, it includes hidden keys, and is

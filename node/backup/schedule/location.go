@@ -1,0 +1,159 @@
+package schedule
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/backup/archive"
+	"holdfast/node/backup/replay"
+)
+
+// ErrLocationAhead means that the cluster has permanently stopped using its location; see [Schedule.Stopped].
+var ErrLocationAhead = errors.New("the location has writes that this cluster never had, so a cluster was cloned or " +
+	"its disks were rolled back; restart every member of this cluster with a new --snapshot-location, and keep the old files")
+
+// Stopped reports whether any member has found this member's location to be ahead of the cluster. The schedule then neither
+// writes nor deletes files there, even after the cluster has reached a higher log index.
+func (s *Schedule) Stopped() bool { return s.foundAhead.Load() || s.isStopRecorded() }
+
+func (s *Schedule) isStopRecorded() bool {
+	return s.replica.Applied().Label(0, s.stopLabel()) == s.lineage()
+}
+
+// stopLabel returns the name of the label for this location. It has a hash, because a path can exceed kernel.MaxNameBytes.
+func (s *Schedule) stopLabel() string {
+	return fmt.Sprintf("%s%.16x", kernel.LabelPrefixBackupStopped, sha256.Sum256([]byte(s.path(""))))
+}
+
+// recordStop replicates this member's finding that the location is ahead, if there is one. Run retries after a failure.
+func (s *Schedule) recordStop(ctx context.Context) {
+	if !s.foundAhead.Load() || s.isStopRecorded() {
+		return
+	}
+	if err := setLabel(ctx, s.replica, s.stopLabel(), s.lineage()); err != nil {
+		s.cfg.Log.WarnRecurring("cannot notify the other members that the backup has stopped", err)
+	}
+}
+
+func (s *Schedule) stopWarning() string {
+	return fmt.Sprintf("the backup to %s has stopped: %v", s.cfg.Location, ErrLocationAhead)
+}
+
+// listOwn lists the files of this cluster's lineage, and applies checkWritable.
+func (s *Schedule) listOwn(ctx context.Context, storage backup.Storage) (*replay.Lineage, error) {
+	files, err := replay.ListLineage(ctx, storage, s.lineage())
+	if err != nil {
+		return nil, err
+	}
+	return files, s.checkWritable(ctx, storage, files)
+}
+
+// checkLocation opens the location, and is otherwise like listOwn. Once an earlier check has succeeded, a failed listing counts
+// as empty, so that it does not prevent a snapshot.
+func (s *Schedule) checkLocation(ctx context.Context) (_ *replay.Lineage, err error) {
+	if s.Stopped() {
+		return nil, ErrLocationAhead
+	}
+	// A clone has the same writer ID as its original, and would remove the original's incomplete file.
+	storage, err := s.open(ctx, "" /* writer */)
+	if s.cfg.Dir != "" && errors.Is(err, fs.ErrNotExist) { // the first snapshot creates the directory
+		s.checked.Store(true)
+		return &replay.Lineage{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, storage.Close()) }()
+	files, err := replay.ListLineage(ctx, storage, s.lineage())
+	switch {
+	case err == nil:
+		return files, s.checkWritable(ctx, storage, files)
+	case s.checked.Load():
+		s.cfg.Log.WarnRecurring("cannot list the snapshots in "+s.cfg.Location, err)
+		return &replay.Lineage{}, nil
+	default:
+		return nil, fmt.Errorf("list the location: %w", err)
+	}
+}
+
+// checkOnce calls checkLocation, unless a check by this process has succeeded.
+func (s *Schedule) checkOnce(ctx context.Context) error {
+	if s.checked.Load() {
+		return nil
+	}
+	_, err := s.checkLocation(ctx)
+	return err
+}
+
+// checkWritable applies checkListing, and then checks that this member's keys match the files. Otherwise a recovery would need
+// a key that only this member has, or an encrypted location would receive plaintext.
+func (s *Schedule) checkWritable(ctx context.Context, storage backup.Storage, files *replay.Lineage) error {
+	if err := s.checkListing(ctx, storage, files); err != nil {
+		return err
+	}
+	err := replay.CheckKeys(ctx, storage, files)
+	if errors.As(err, new(replay.KeyError)) {
+		s.checked.Store(false)
+		return fmt.Errorf("%w; correct this member's --snapshot-key-file, or use a new --snapshot-location if it is correct", err)
+	}
+	if err == nil {
+		s.checked.Store(true)
+	}
+	return err
+}
+
+// checkListing returns nil if the location that was just listed belongs to this cluster. If a
+// file is ahead of the cluster, it stops the backup and returns ErrLocationAhead. A damaged file proves nothing, and
+// is removed from the listing instead. Any other error is temporary.
+func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, files *replay.Lineage) error {
+	// Members upload only committed entries, so a linearizable read after the listing includes all that they have uploaded.
+	// It also shows a new leader whether its predecessor has stopped. A former leader must be able to upload without a quorum.
+	applied := s.replica.Status().Applied
+	if files.End().Index > applied || s.isLeader() {
+		view, err := s.replica.Linearizable(ctx)
+		if err != nil {
+			return err
+		}
+		applied = view.AppliedIndex
+	}
+	if s.Stopped() {
+		return ErrLocationAhead
+	}
+
+	for files.End().Index > applied {
+		name, err := s.popAndVerify(ctx, storage, files)
+		if errors.Is(err, replay.ErrDamaged) || errors.Is(err, archive.ErrDamaged) {
+			s.cfg.Log.WarnRecurring("ignoring a damaged file in "+s.cfg.Location, err)
+			continue
+		}
+		// A clone may never be able to read its original's files, so only other errors are retried.
+		if err != nil && !replay.IsAccessError(err) && !errors.Is(err, kernel.ErrNewerVersion) {
+			return fmt.Errorf("cannot read a file that is ahead of this cluster: %w", err)
+		}
+		if !s.foundAhead.Swap(true) {
+			s.cfg.Log.Warnf("%s (this cluster is at log index %d, and found %s)", s.stopWarning(), applied, name)
+		}
+		s.recordStop(ctx)
+		return ErrLocationAhead
+	}
+	return nil
+}
+
+// popAndVerify removes the file with the highest log index from a listing, which must not be empty, and verifies that file.
+func (s *Schedule) popAndVerify(ctx context.Context, storage backup.Storage, files *replay.Lineage) (name string, _ error) {
+	if last := len(files.Logs) - 1; last >= 0 && files.Logs[last].Last.Index == files.End().Index {
+		log := files.Logs[last]
+		files.Logs = files.Logs[:last]
+		return log.Name(), replay.VerifyLog(ctx, storage, log, s.replica.Identity().Lineage)
+	}
+	last := len(files.Snapshots) - 1
+	snapshot := files.Snapshots[last]
+	files.Snapshots = files.Snapshots[:last]
+	_, err := verify(ctx, storage, snapshot)
+	return snapshot.Name(), err
+}
