@@ -8,6 +8,21 @@
 // docs/guides/simulator.md is the user guide. docs/internals/simulator.md explains how to add a workload,
 // a checker, a fault or a mutant.
 //
+// # Files
+//
+// Start at [Run] in run.go. scenario.go sets up a run's machines and clients, world.go holds its state, and verdict.go
+// judges it. Most other file names begin with the part that they belong to:
+//
+//   - nemesis: when a fault is injected and healed, and into which machines.
+//   - action: what each kind of fault does.
+//   - machine, membership, formation: the hosts, and how their processes start, join and leave the cluster.
+//   - observe: what the members report, and what passes over their connections.
+//   - check: the invariants that the simulator verifies itself. The checkers of the clients' history, including the one for
+//     linearizability, are in package jepsen.
+//   - phase: the steps that follow the faults.
+//   - probes: the rare states that runs should reach.
+//   - recording: the data for a report.
+//
 // # Determinism
 //
 // The same module and Options produce the same run on any machine: the same sequence of host calls

@@ -2,6 +2,19 @@
 // the log, and package transport connects the members. Package cluster starts the replica and determines its identity.
 // APIs use it through package node. The simulator runs the same code under GOOS=wasip1.
 //
+// # Files
+//
+// replica.go wires the parts together. Most other file names begin with the part that they belong to:
+//
+//   - write: the path of a proposal. Start at write_propose.go, which leads to write_batcher.go.
+//   - apply: the application of committed entries to the kernel, in apply_fsm.go.
+//   - read: local and linearizable reads, and whether this member may serve clients.
+//   - raft: the configuration and the life cycle of the hashicorp/raft instance.
+//   - storage: the log, the vote and the snapshots as raft uses them, disk space, and access to a stopped member.
+//   - leader: who the leader is, and when and how it gives up its role.
+//   - peer: the links to the other members, and the calls between them that are not part of Raft.
+//   - metrics: counters for monitoring.
+//
 // # Guarantees
 //
 //   - An acknowledged write is on the disks of a quorum, which need not include this member. It survives the failure of any
