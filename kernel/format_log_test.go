@@ -105,7 +105,7 @@ func (g *goldenLog) addV2() {
 	g.add(withTTL(&KeyCommand{Op: OpUpdate, Path: "/t/ttl", Refresh: true}, 800))
 	g.add(&KeyCommand{Op: OpUpdate, Path: "/t/a", Value: "5"})
 	g.add(&KeyCommand{Op: OpCompareAndSwap, Path: "/t/a", Value: "6", PrevValue: "5", PrevIndex: g.s.index})
-	g.add( // the hash includes the code and the cause of each error
+	g.add( // the hash includes the code of each error
 		&KeyCommand{Op: OpCompareAndSwap, Path: "/t/a", Value: "7", PrevValue: "other", PrevIndex: 311},
 		&KeyCommand{Op: OpDelete, Path: "/t", Dir: true},
 		create("/t/a", "8"), set("/t/a/b", "9"), set("/t", "10"), remove("/missing"), remove("/"),

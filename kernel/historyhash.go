@@ -44,16 +44,16 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	return h.digest.Sum64()
 }
 
-// result hashes the result of the command at a position in its entry. An empty result adds nothing to the hash.
+// result hashes the result of the command at a position in its entry. An empty result adds nothing to the hash. Neither does
+// the text of an error, because a later release may reword it.
 func (h *historyHasher) result(position uint64, r *Result) {
 	switch {
 	case r.Err != nil:
 		h.numbers(position, uint64(r.Err.Code), uint64(r.Err.Index))
-		h.string(r.Err.Cause)
 	case r.Event != nil:
 		h.numbers(position, uint64(r.Event.Index))
 	case r.V3 != nil && r.V3.Err != nil:
-		h.numbers(position) // the text of the error may differ between builds
+		h.numbers(position)
 	case r.V3 != nil:
 		succeeded := uint64(wire.FlagIf(r.V3.Succeeded, 1))
 		h.numbers(position, uint64(r.V3.Revision), succeeded)

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"testing"
 
 	"holdfast/kernel/clustertime"
@@ -22,6 +23,17 @@ func TestApplyIsDeterministic(t *testing.T) {
 		require.Equal(t, a.s.HistoryHash(), b.s.HistoryHash())
 		require.Equal(t, snapshotBytes(t, a.s), snapshotBytes(t, b.s))
 	}
+}
+
+func TestHistoryHashIgnoresWordingOfErrors(t *testing.T) {
+	hash := func(text string) uint64 {
+		results := []Result{
+			{Err: &Error{Code: CodeKeyNotFound, Cause: text, Index: 1}},
+			{V3: &V3Result{Err: errors.New(text)}},
+		}
+		return new(historyHasher).next(New(), nil, &EntryResult{Results: results})
+	}
+	assert.Equal(t, hash("in one release"), hash("in the next"))
 }
 
 // TestHistoryHashDetectsAnyDifference: any difference in an entry, its log index or its effects changes the hash,
@@ -90,20 +102,6 @@ func with(l *leader, path string, change func(*tree.Node)) *tree.Node {
 	n := *l.s.tree.Get(path)
 	change(&n)
 	return &n
-}
-
-// TestHistoryHashIncludesErrorText: the text of an error is part of the result.
-func TestHistoryHashIncludesErrorText(t *testing.T) {
-	hashWithCause := func(cause string) uint64 {
-		s := New()
-		s.appliedIndex = 1
-		s.historyHash = new(historyHasher).next(s, nil, &EntryResult{
-			Results: []Result{{Err: &Error{Code: 100, Cause: cause}}},
-		})
-		return s.HistoryHash()
-	}
-	assert.Equal(t, hashWithCause("/a"), hashWithCause("/a"))
-	assert.NotEqual(t, hashWithCause("/a"), hashWithCause("/b"))
 }
 
 // TestStateHashCoversOnlyVisibleState: the hash covers what clients see. It does not depend on the order of writes,
