@@ -2,6 +2,8 @@ package kernel
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -318,4 +320,21 @@ func TestRemovingOwnerRevokesItsLongLeasesWithoutKeys(t *testing.T) {
 	assert.NotNil(t, l.s.V3().Keys.Get("k"))
 	l.must(NewReplaceAccess(l.s.Access().WithoutToken("t")))
 	assert.Equal(t, []int64{1, 3, 4, 6}, leaseIDs())
+}
+
+// A replica checks the caller only for a Privileged command. Package node checks the permissions for the listed commands, or
+// proposes them by itself.
+func TestOnlyListedCommandsAreUnprivileged(t *testing.T) {
+	var unprivileged []string
+	for _, c := range someCommands() {
+		if _, ok := c.(Privileged); !ok {
+			unprivileged = append(unprivileged, reflect.TypeOf(c).Elem().Name())
+		}
+	}
+	slices.Sort(unprivileged)
+	want := []string{
+		"AbortRestore", "Compact", "Expire", "GrantLease", "KeyCommand", "PublishMember", "PublishSettings", "PutLogin",
+		"RaiseFeatureLevel", "RenewLeases", "ReplaceAccess", "Revert", "RevokeLease", "SetClusterVersion", "SetLabel", "V3Write",
+	}
+	assert.Equal(t, want, slices.Compact(unprivileged), "embed Authorization in a new command, unless package node authorizes it")
 }

@@ -69,35 +69,43 @@ const (
 	opRevert      opcode = 0x0506
 )
 
-// newCommand maps opcodes to constructors. KeyCommand is decoded separately.
-var newCommand = map[opcode]func() Command{
-	opExpire:            func() Command { return new(Expire) },
-	opAddMember:         func() Command { return new(AddMember) },
-	opAddLearner:        func() Command { return &AddMember{Member: Member{Learner: true}} },
-	opPromoteMember:     func() Command { return new(PromoteMember) },
-	opPublishMember:     func() Command { return new(PublishMember) },
-	opUpdateMember:      func() Command { return new(UpdateMember) },
-	opMoveMember:        func() Command { return &UpdateMember{Self: true} },
-	opRemoveMember:      func() Command { return new(RemoveMember) },
-	opSetLabel:          func() Command { return new(SetLabel) },
-	opSetClusterVersion: func() Command { return new(SetClusterVersion) },
-	opPublishSettings:   func() Command { return new(PublishSettings) },
-	opSetQuota:          func() Command { return new(SetQuota) },
-	opRaiseFeatureLevel: func() Command { return new(RaiseFeatureLevel) },
-	opReplaceAccess:     func() Command { return new(ReplaceAccess) },
-	opSetSecret:         func() Command { return new(SetSecret) },
-	opDeleteSecret:      func() Command { return new(DeleteSecret) },
-	opPutLogin:          func() Command { return new(PutLogin) },
-	opStageChunk:        func() Command { return new(StageChunk) },
-	opCommitRestore:     func() Command { return new(CommitRestore) },
-	opAbortRestore:      func() Command { return new(AbortRestore) },
-	opAdvanceJob:        func() Command { return new(AdvanceJob) },
-	opV3Write:           func() Command { return new(V3Write) },
-	opCompact:           func() Command { return new(Compact) },
-	opGrantLease:        func() Command { return new(GrantLease) },
-	opRenewLeases:       func() Command { return new(RenewLeases) },
-	opRevokeLease:       func() Command { return new(RevokeLease) },
-	opRevert:            func() Command { return new(Revert) },
+// commandType describes an operation.
+type commandType struct {
+	// level is the feature level that introduced the operation. It is 0 for the first release's operations, because
+	// some are proposed before a new cluster has reached level 1.
+	level  int
+	create func() Command
+}
+
+// commandTypes lists the operations. It omits KeyCommand, which is decoded separately.
+var commandTypes = map[opcode]commandType{
+	opExpire:            {create: func() Command { return new(Expire) }},
+	opAddMember:         {create: func() Command { return new(AddMember) }},
+	opAddLearner:        {create: func() Command { return &AddMember{Member: Member{Learner: true}} }},
+	opPromoteMember:     {create: func() Command { return new(PromoteMember) }},
+	opPublishMember:     {create: func() Command { return new(PublishMember) }},
+	opUpdateMember:      {create: func() Command { return new(UpdateMember) }},
+	opMoveMember:        {create: func() Command { return &UpdateMember{Self: true} }},
+	opRemoveMember:      {create: func() Command { return new(RemoveMember) }},
+	opSetLabel:          {create: func() Command { return new(SetLabel) }},
+	opSetClusterVersion: {create: func() Command { return new(SetClusterVersion) }},
+	opPublishSettings:   {create: func() Command { return new(PublishSettings) }},
+	opSetQuota:          {create: func() Command { return new(SetQuota) }},
+	opRaiseFeatureLevel: {create: func() Command { return new(RaiseFeatureLevel) }},
+	opReplaceAccess:     {create: func() Command { return new(ReplaceAccess) }},
+	opSetSecret:         {create: func() Command { return new(SetSecret) }},
+	opDeleteSecret:      {create: func() Command { return new(DeleteSecret) }},
+	opPutLogin:          {create: func() Command { return new(PutLogin) }},
+	opStageChunk:        {create: func() Command { return new(StageChunk) }},
+	opCommitRestore:     {create: func() Command { return new(CommitRestore) }},
+	opAbortRestore:      {create: func() Command { return new(AbortRestore) }},
+	opAdvanceJob:        {create: func() Command { return new(AdvanceJob) }},
+	opV3Write:           {create: func() Command { return new(V3Write) }},
+	opCompact:           {create: func() Command { return new(Compact) }},
+	opGrantLease:        {create: func() Command { return new(GrantLease) }},
+	opRenewLeases:       {create: func() Command { return new(RenewLeases) }},
+	opRevokeLease:       {create: func() Command { return new(RevokeLease) }},
+	opRevert:            {create: func() Command { return new(Revert) }},
 }
 
 // opcodeOf returns the opcode of an encoded command, or 0 if b is too short.
@@ -187,10 +195,10 @@ func (d *decodedCommand) decode(family byte, payload []byte) error {
 		write.fields(&decoder)
 		d.other = write
 	// An unknown operation is not corruption: a later release may have added it.
-	case newCommand[op] == nil:
+	case commandTypes[op].create == nil:
 		return fmt.Errorf("command: family %d, operation %d: %w", family, operation, ErrNewerVersion)
 	default:
-		d.other = newCommand[op]()
+		d.other = commandTypes[op].create()
 		decoder = decoder.run(d.other)
 	}
 

@@ -3,6 +3,7 @@ package kernel
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -81,10 +82,10 @@ func someCommands() []Command {
 }
 
 func TestCommandRoundTrip(t *testing.T) {
-	for op, create := range newCommand {
-		assert.Equal(t, op, create().opcode())
+	for op, listed := range commandTypes {
+		assert.Equal(t, op, listed.create().opcode())
 		assert.True(t, slices.ContainsFunc(someCommands(), func(c Command) bool { return c.opcode() == op }),
-			"someCommands lacks %T", create())
+			"someCommands lacks %T", listed.create())
 	}
 	for _, c := range someCommands() {
 		b, err := AppendCommand([]byte("before"), c)
@@ -99,6 +100,24 @@ func TestCommandRoundTrip(t *testing.T) {
 		}
 		_, err = DecodeCommand(append(b[6:], 0))
 		assert.ErrorIs(t, err, ErrMalformed, "a byte too many")
+	}
+}
+
+// A member of an earlier release stops at an operation that it cannot decode.
+func TestOperationsAfterFirstReleaseRequireFeatureLevel(t *testing.T) {
+	// The last operation of each family in the first release. Never change this list.
+	firstRelease := []opcode{0x0108, 0x020c, 0x0304, 0x0404, 0x0506}
+	for op := range opcode(math.MaxUint16) {
+		listed := commandTypes[op]
+		if listed.create == nil && op.keyOp() == 0 {
+			continue
+		}
+		if slices.ContainsFunc(firstRelease, func(last opcode) bool { return op&familyMask == last&familyMask && op <= last }) {
+			assert.Zero(t, listed.level, "operation %#04x belongs to the first release", op)
+			continue
+		}
+		assert.Greater(t, listed.level, 1, "operation %#04x needs a level in commandTypes; see CONTRIBUTING.md", op)
+		assert.LessOrEqual(t, listed.level, BuildFeatureLevel, "operation %#04x needs a higher BuildFeatureLevel", op)
 	}
 }
 

@@ -20,8 +20,8 @@
 //
 // # Adding an operation
 //
-// Define a struct that implements [Command], give it an opcode in command.go, and increment [BuildFeatureLevel]. The
-// operations of a new API get a family of their own.
+// Define a struct that implements [Command], increment [BuildFeatureLevel], and list the command with an opcode and
+// that level in command.go. The operations of a new API get a family of their own.
 //
 // # Encoding
 //

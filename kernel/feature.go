@@ -9,10 +9,14 @@ import (
 // BuildFeatureLevel is the highest feature level whose commands this build can apply. Level 1 is the first release, and
 // includes every command so far. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
 //
-// A member stops at an entry that it cannot decode. So a new operation needs a new level, and may be proposed only once
-// [State.ClusterFeatureLevel] has reached it; see "Adding a command" in CONTRIBUTING.md. The leader raises the cluster's
-// level when all members report a build that supports it.
+// A member stops at an entry that it cannot decode. So a new operation needs a new level (see [RequiredLevel], and
+// "Adding a command" in CONTRIBUTING.md). The leader raises the cluster's level when all members report a build that
+// supports it.
 const BuildFeatureLevel = 1
+
+// RequiredLevel returns the value that [State.ClusterFeatureLevel] must have reached before c is proposed. It is 0 for the
+// commands of the first release, and otherwise from 2 to [BuildFeatureLevel].
+func RequiredLevel(c Command) int { return commandTypes[c.opcode()].level }
 
 // Lineage is a random ID that a cluster receives when it is created. A disaster recovery starts a new lineage.
 //

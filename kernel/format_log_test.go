@@ -55,6 +55,7 @@ func (g *goldenLog) begin(session ClockSession) {
 func (g *goldenLog) add(commands ...Command) {
 	var encoded [][]byte
 	for _, c := range commands {
+		require.LessOrEqual(g.t, RequiredLevel(c), g.s.level, "add a RaiseFeatureLevel before %T", c)
 		b, err := AppendCommand(nil, c)
 		require.NoError(g.t, err)
 		encoded = append(encoded, b)
@@ -324,7 +325,7 @@ func TestFormatOfLogIsComplete(t *testing.T) {
 		}
 	}
 	for op := range opcode(math.MaxUint16) {
-		if newCommand[op] != nil || op.keyOp() != 0 {
+		if commandTypes[op].create != nil || op.keyOp() != 0 {
 			assert.True(t, opcodes[op], "operation %#04x has no example; extend goldenEntries", op)
 		}
 	}

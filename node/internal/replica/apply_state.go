@@ -49,16 +49,19 @@ type state struct {
 	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start
 	// accessConflictAt is when a command of any member last failed because users or roles had changed, or nil.
 	accessConflictAt atomic.Pointer[time.Time]
+	// requiredLevel is kernel.RequiredLevel. A test replaces it, because no command needs a level yet.
+	requiredLevel func(kernel.Command) int
 }
 
 func newState(stop <-chan struct{}, limits watch.Limits) *state {
 	s := &state{
-		kernel:  kernel.New(),
-		stop:    stop,
-		removed: make(chan struct{}),
-		start:   time.Now(),
-		results: newResultTable(),
-		v3Hub:   watch.NewV3Hub(limits),
+		kernel:        kernel.New(),
+		stop:          stop,
+		removed:       make(chan struct{}),
+		start:         time.Now(),
+		results:       newResultTable(),
+		v3Hub:         watch.NewV3Hub(limits),
+		requiredLevel: kernel.RequiredLevel,
 	}
 	s.v2Hub = watch.NewV2Hub(s.kernel, limits)
 	s.access.Store(s.kernel.Access())
@@ -110,6 +113,13 @@ func (s *state) view() *kernel.View {
 		s.cachedView.Store(v)
 	}
 	return v
+}
+
+// featureLevel returns the applied feature level of the cluster. The caller must not hold mu.
+func (s *state) featureLevel() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.kernel.ClusterFeatureLevel()
 }
 
 // viewWithClock returns the current state with its clock advanced by the time since the last entry. The adjustment is

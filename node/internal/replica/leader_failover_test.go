@@ -424,7 +424,7 @@ func TestWaitReadyReturnsOnceCaughtUp(t *testing.T) {
 
 // Clients that keep the queue full must not keep locks from expiring.
 func TestFullQueueAcceptsExpireCommand(t *testing.T) {
-	b := newBatcher(&Config{}, nil, &counters{})
+	b := newBatcher(&Config{}, newState(nil, watch.Limits{}), &counters{})
 	defer b.close()
 	b.setLeadership(&leadership{})
 	write := proposal{command: []byte{0}, done: func(request.Receipt, error) {}}

@@ -300,11 +300,7 @@ func (r *Replica) StateHash() (string, health.HistoryHash) {
 }
 
 // FeatureLevel returns the applied cluster feature level. Only operations up to that level may be proposed.
-func (r *Replica) FeatureLevel() int {
-	r.state.mu.Lock()
-	defer r.state.mu.Unlock()
-	return r.state.kernel.ClusterFeatureLevel()
-}
+func (r *Replica) FeatureLevel() int { return r.state.featureLevel() }
 
 // MemberRemoved reports whether this member has applied the removal of a member.
 func (r *Replica) MemberRemoved(id uint64) bool { return r.state.view().MemberRemoved(id) }

@@ -290,7 +290,7 @@ func failAll(list []proposal, err error) {
 // proposeInBackground queues an internal command on the leader, without forwarding. done is always called with the
 // outcome, even if queuing fails, and must not block.
 func (b *batcher) proposeInBackground(c kernel.Command, done func(request.Receipt, error)) {
-	command, err := kernel.AppendCommand(nil, c)
+	command, err := b.state.encode(c)
 	if err == nil {
 		err = b.submit(proposal{command: command, background: true, done: done})
 	}

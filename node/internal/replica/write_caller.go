@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"fmt"
+
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/node/internal/request"
 )
 
 // Caller is the origin of a proposal. It determines whether a [kernel.Privileged] command is allowed. The zero value is
@@ -36,7 +39,7 @@ func (c Caller) Permitted(a *access.Access) bool {
 func (s *state) encodeAs(caller Caller, c kernel.Command) ([]byte, error) {
 	privileged, ok := c.(kernel.Privileged)
 	if !ok {
-		return kernel.AppendCommand(nil, c)
+		return s.encode(c)
 	}
 
 	permissions := s.access.Load()
@@ -47,6 +50,16 @@ func (s *state) encodeAs(caller Caller, c kernel.Command) ([]byte, error) {
 		privileged.Authorize(kernel.InternalRevision)
 	} else {
 		privileged.Authorize(permissions.Revision)
+	}
+	return s.encode(c)
+}
+
+// encode encodes a command for a proposal, unless a member of an earlier release could fail to decode it. The commands of
+// the first release take no lock.
+func (s *state) encode(c kernel.Command) ([]byte, error) {
+	if required := s.requiredLevel(c); required > 0 && required > s.featureLevel() {
+		return nil, request.Reject(fmt.Errorf(
+			"the request needs feature level %d, which the cluster has not reached; upgrade all members", required))
 	}
 	return kernel.AppendCommand(nil, c)
 }

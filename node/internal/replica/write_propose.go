@@ -71,8 +71,9 @@ func (r *Replica) AwaitRetries(ctx context.Context) {
 // [Internal] callers also work on a member that does not serve clients, such as one that is starting or leaving.
 //
 // After ErrUnknown the command may or may not be applied. After any other error it is not, and never will be. These
-// include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden, the errors of [kernel.AppendCommand], and a [kernel.Error]
-// for a membership change that fails the leader's check.
+// include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden, the errors of [kernel.AppendCommand], a [kernel.Error]
+// for a membership change that fails the leader's check, and a [request.RejectedError] if the cluster has not reached the
+// command's [kernel.RequiredLevel].
 func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) (ProposeResult, error) {
 	return r.ProposeWhile(ctx, caller, c, func() bool { return true })
 }

@@ -209,3 +209,31 @@ func TestAuthorizationIsNotRetriedAfterRequestTimeout(t *testing.T) {
 		require.Equal(t, 1, attempts)
 	})
 }
+
+func TestCommandIsRejectedUntilClusterReachesItsLevel(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.live[c.leader()]
+		command := &kernel.SetLabel{Name: "name", Value: "v"}
+		leader.state.requiredLevel = func(proposed kernel.Command) int {
+			if proposed == command {
+				return kernel.BuildFeatureLevel
+			}
+			return 0
+		}
+		propose := func() []error {
+			_, err := leader.Propose(t.Context(), Internal(), command)
+			background := make(chan error, 1)
+			leader.batcher.proposeInBackground(command, func(_ request.Receipt, err error) { background <- err })
+			return []error{err, <-background}
+		}
+
+		for _, err := range propose() {
+			require.ErrorAs(t, err, new(*request.RejectedError))
+		}
+		require.Empty(t, leader.Applied().Label(0, "name"))
+		c.raiseLevel()
+		require.NoError(t, errors.Join(propose()...))
+		require.Equal(t, "v", leader.Applied().Label(0, "name"))
+	})
+}
