@@ -47,7 +47,7 @@ type (
 	// are required. The default Network is TCP.
 	ClusterConfig = cluster.Config
 	// ReplicaConfig holds Raft's timeouts and sizes. Zero fields select the values of [DefaultReplicaConfig].
-	ReplicaConfig = replica.Config
+	ReplicaConfig = replica.Options
 	// InitialMember is one member of a new static cluster.
 	InitialMember = cluster.InitialMember
 	// Credential is root's password or token, which a joining server presents to a member.

@@ -99,9 +99,8 @@ type Config struct {
 	SnapshotLogInterval time.Duration
 	SnapshotLocation    string
 	SnapshotEncrypted   bool
-	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
-	// identity, directory, network, logger and persistence callbacks.
-	Replica replica.Config
+	// Replica holds the replica's timeouts, sizes and callbacks.
+	Replica replica.Options
 	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
 	// DefaultBootstrapTimeout.
 	BootstrapTimeout time.Duration

@@ -133,29 +133,30 @@ func (m *Member) finishOpen(ctx context.Context, id datadir.Identity, restart bo
 
 // replicaConfig returns the configuration of the replica with the given identity.
 func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
-	config := m.cfg.Replica
-	config.Name = m.cfg.Name
-	config.Datacenter = m.cfg.Datacenter
-	config.CapacityBytes = uint64(m.cfg.Capacity.Memory)
-	config.Network = m.cfg.Network
-	config.Log = m.cfg.Log.Module("replica")
-	config.Dir = datadir.RaftPath(m.cfg.DataDir)
-	config.Addr = m.cfg.peerAddr()
-	config.Mux = m.mux
-	config.Fatal = m.fatal
-	config.ID = id.Member
-	config.ClusterID = id.Cluster
-	config.Voters = id.Voters
-	config.Peers = m.cfg.otherInitialAddrs()
-	config.OnOtherCluster = m.noteOtherCluster
-	config.Advertised = m.advertisedAddr
-
-	config.SaveLineage = func(l kernel.Lineage) error {
-		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
-	}
-	config.HadLog = id.HadLog
-	config.SaveHadLog = func(members []uint64) error {
-		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
+	config := replica.Config{
+		Options:        m.cfg.Replica,
+		ID:             id.Member,
+		ClusterID:      id.Cluster,
+		Name:           m.cfg.Name,
+		Datacenter:     m.cfg.Datacenter,
+		CapacityBytes:  uint64(m.cfg.Capacity.Memory),
+		Dir:            datadir.RaftPath(m.cfg.DataDir),
+		Network:        m.cfg.Network,
+		Mux:            m.mux,
+		Addr:           m.cfg.peerAddr(),
+		Voters:         id.Voters,
+		Peers:          m.cfg.otherInitialAddrs(),
+		HadLog:         id.HadLog,
+		OnOtherCluster: m.noteOtherCluster,
+		Advertised:     m.advertisedAddr,
+		Fatal:          m.fatal,
+		Log:            m.cfg.Log.Module("replica"),
+		SaveLineage: func(l kernel.Lineage) error {
+			return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
+		},
+		SaveHadLog: func(members []uint64) error {
+			return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
+		},
 	}
 	if id.Standalone {
 		config.ClearStandalone = sync.OnceValue(func() error {

@@ -19,7 +19,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Default values for [Config].
+// Default values for [Options].
 const (
 	// DefaultElectionTimeout is how long a follower waits without leader contact before it campaigns.
 	DefaultElectionTimeout = timing.DefaultElectionTimeout
@@ -40,8 +40,43 @@ const (
 	DefaultSnapshotCheck = time.Second
 )
 
-// Config configures a replica. Fields are required unless a default is documented.
+// Options is the part of a [Config] that the layers above package cluster choose. All fields have defaults.
+type Options struct {
+	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
+	// of the timeout. ElectionTimeout is a minimum, which grows while the disk, the CPU or the network is slow.
+	ElectionTimeout, HeartbeatInterval, Tick time.Duration
+	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck default to the constants above.
+	SnapshotBytes, TrailingBytes uint64
+	SnapshotEntries              uint64
+	SnapshotCheck                time.Duration
+	// SegmentBytes is the size of a log segment. Zero selects the default of package wal. A small BufferBytes reduces it.
+	SegmentBytes int
+	// BufferBytes is the memory for the log's cache, for replication, and for events that wait for watches. Zero selects
+	// the largest useful amount, 96 MiB.
+	BufferBytes uint64
+	// WatchBytes is the memory for v3 watches. Zero selects 128 MiB.
+	WatchBytes uint64
+
+	// ListLocation lists this member's location for scheduled snapshots. Default: an empty listing.
+	ListLocation func(context.Context, ListingQuery) (Listing, error)
+	// Backup returns [health.Report.Backup] on the leader. It is called from many goroutines. Default: none.
+	Backup func() *health.Backup
+	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
+	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
+	Warnings func() []string
+	// Certificate returns the certificate of this node that expires first. It is called from many goroutines. Default: none.
+	Certificate func() health.Certificate
+	// Meter holds the load that this member reports to the others. Default: an empty meter.
+	Meter *load.Meter
+	// Observer is notified of this member's activity. Default: none.
+	Observer Observer
+}
+
+// Config configures a replica. Package cluster sets all of it except for Options. Fields are required unless a default is
+// documented.
 type Config struct {
+	Options
+
 	// ID and ClusterID identify this member and its cluster. Name is used only for display.
 	ID, ClusterID uint64
 	Name          string
@@ -59,23 +94,9 @@ type Config struct {
 	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
 
-	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
-	// of the timeout. ElectionTimeout is a minimum, which grows while the disk, the CPU or the network is slow.
-	ElectionTimeout, HeartbeatInterval, Tick time.Duration
-	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck default to the constants above.
-	SnapshotBytes, TrailingBytes uint64
-	SnapshotEntries              uint64
-	SnapshotCheck                time.Duration
-	// SegmentBytes is the size of a log segment. Zero selects the default of package wal. A small BufferBytes reduces it.
-	SegmentBytes int
-	// BufferBytes is the memory for the log's cache, for replication, and for events that wait for watches. Zero selects
-	// the largest useful amount, 96 MiB.
-	BufferBytes uint64
 	// CapacityBytes is the size of the data for which this member has enough memory, or 0 if that is unknown. It is used only
 	// for a warning.
 	CapacityBytes uint64
-	// WatchBytes is the memory for v3 watches. Zero selects 128 MiB.
-	WatchBytes uint64
 
 	// SaveLineage persists the cluster's lineage for use in the Mux identity after a restart. It is called when the
 	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.
@@ -99,19 +120,6 @@ type Config struct {
 	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
 	// process or have the replica closed. It is also called once with ErrRemoved, after which a graceful shutdown is sufficient.
 	Fatal func(error)
-	// ListLocation lists this member's location for scheduled snapshots. Default: an empty listing.
-	ListLocation func(context.Context, ListingQuery) (Listing, error)
-	// Backup returns [health.Report.Backup] on the leader. It is called from many goroutines. Default: none.
-	Backup func() *health.Backup
-	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
-	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
-	Warnings func() []string
-	// Certificate returns the certificate of this node that expires first. It is called from many goroutines. Default: none.
-	Certificate func() health.Certificate
-	// Meter holds the load that this member reports to the others. Default: an empty meter.
-	Meter *load.Meter
-	// Observer is notified of this member's activity. Default: none.
-	Observer Observer
 	// Log receives the log lines of raft and of this package. Default: discarded.
 	Log *logs.Logger
 
@@ -188,8 +196,8 @@ func positiveOr(d, fallback time.Duration) time.Duration {
 
 // RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts. It is a
 // minimum; see [Replica.RequestTimeout].
-func (c *Config) RequestTimeout() time.Duration {
-	return timing.RequestTimeout(cmp.Or(c.ElectionTimeout, DefaultElectionTimeout))
+func (o *Options) RequestTimeout() time.Duration {
+	return timing.RequestTimeout(cmp.Or(o.ElectionTimeout, DefaultElectionTimeout))
 }
 
 // watchLimits returns the limits of the watch hubs.

@@ -80,8 +80,8 @@ func (c *testCluster) start(i int) {
 	c.muxes[i] = transport.NewMux(ln, transport.ClusterIdentity{Cluster: 99, Lineage: kernel.Lineage{9}})
 	cfg := Config{
 		ID: c.peers[i].ID, ClusterID: 99, Dir: dir, Network: nw, Mux: c.muxes[i], Addr: c.peers[i].Addr, Voters: c.peers,
-		ElectionTimeout: 250 * time.Millisecond, Tick: 50 * time.Millisecond,
-		Fatal: func(err error) { c.t.Errorf("member %d: fatal: %v", i, err) },
+		Options: Options{ElectionTimeout: 250 * time.Millisecond, Tick: 50 * time.Millisecond},
+		Fatal:   func(err error) { c.t.Errorf("member %d: fatal: %v", i, err) },
 	}
 	if c.configure != nil {
 		c.configure(&cfg)

@@ -215,7 +215,7 @@ func TestLogSizeTriggersSnapshot(t *testing.T) {
 
 // raft sends a request to an idle follower after one to two commit timeouts.
 func TestIdleFollowerIsContactedRegularly(t *testing.T) {
-	r := &Replica{cfg: Config{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}}
+	r := &Replica{cfg: Config{Options: Options{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}}}
 	average := r.raftConfig(nil).CommitTimeout * 3 / 2
 	require.Equal(t, r.cfg.HeartbeatInterval, average.Round(time.Millisecond))
 }

@@ -94,15 +94,15 @@ type diskUsage struct {
 }
 
 // DiskBytes returns the peak disk space of the log and the Raft snapshots, for a state whose snapshot has the given size.
-func (c *Config) DiskBytes(stateBytes uint64) uint64 { return c.reserveBytes(stateBytes, diskUsage{}) }
+func (o *Options) DiskBytes(stateBytes uint64) uint64 { return o.reserveBytes(stateBytes, diskUsage{}) }
 
 // reserveBytes returns how much the log and the Raft snapshots may need in addition to what they use.
-func (c *Config) reserveBytes(stateBytes uint64, used diskUsage) uint64 {
+func (o *Options) reserveBytes(stateBytes uint64, used diskUsage) uint64 {
 	// Even a small state can grow by the snapshot threshold before the next snapshot.
-	snapshot := max(stateBytes, cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes))
-	segment := uint64(cmp.Or(c.SegmentBytes, wal.DefaultSegmentBytes))
+	snapshot := max(stateBytes, cmp.Or(o.SnapshotBytes, DefaultSnapshotBytes))
+	segment := uint64(cmp.Or(o.SegmentBytes, wal.DefaultSegmentBytes))
 
-	log := logFactor*snapshot + cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
+	log := logFactor*snapshot + cmp.Or(o.TrailingBytes, DefaultTrailingBytes)
 	log -= min(log, used.log)
 	snapshots := (keptSnapshots + 1) * snapshot
 	for _, size := range used.snapshots {

@@ -15,7 +15,7 @@ import (
 )
 
 func TestReserveCoversWhatLogAndSnapshotsStillNeed(t *testing.T) {
-	cfg := Config{SnapshotBytes: 100, TrailingBytes: 10, SegmentBytes: 1}
+	cfg := Options{SnapshotBytes: 100, TrailingBytes: 10, SegmentBytes: 1}
 	for name, tt := range map[string]struct {
 		state uint64
 		used  diskUsage

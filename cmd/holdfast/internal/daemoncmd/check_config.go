@@ -29,7 +29,7 @@ func checkStart(cmd *cli.Command, o Options) error {
 	var warnings []string
 	if o.Mode != node.ModeClient {
 		var err error
-		if warnings, err = node.CheckStart(memberConfig(o, nil /* log */, nil /* network */)); err != nil {
+		if warnings, err = node.CheckStart(nodeConfig(&o, environment{}).Config); err != nil {
 			return fmt.Errorf("agent: %w", err)
 		}
 	}

@@ -29,13 +29,12 @@ func init() {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
-	tuneReplica = func(c *node.ReplicaConfig) {
+	tuneReplica = func(c node.ReplicaConfig) node.ReplicaConfig {
 		p := inject.Plan()
 		c.SegmentBytes = cmp.Or(p.SegmentBytes, c.SegmentBytes)
 		c.TrailingBytes = cmp.Or(p.TrailingBytes, c.TrailingBytes)
-		c.SnapshotCheck = time.Duration(p.SnapshotCheckMillis) * time.Millisecond
-		if p.SnapshotEntries > 0 {
-			c.SnapshotEntries = p.SnapshotEntries
-		}
+		c.SnapshotCheck = cmp.Or(time.Duration(p.SnapshotCheckMillis)*time.Millisecond, c.SnapshotCheck)
+		c.SnapshotEntries = cmp.Or(p.SnapshotEntries, c.SnapshotEntries)
+		return c
 	}
 }

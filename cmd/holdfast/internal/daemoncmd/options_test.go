@@ -2,16 +2,18 @@ package daemoncmd
 
 import (
 	"crypto/tls"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup/schedule"
 	"holdfast/transport/certs"
@@ -142,7 +144,7 @@ func TestDefaultElectionTimeoutFollowsHeartbeatInterval(t *testing.T) {
 	assert.Equal(t, 2*time.Second, optionsOf(t, "--heartbeat-interval", "400").ElectionTimeout)
 }
 
-// Every option changes the member's configuration. This catches options that are parsed but ignored.
+// Every option changes the configuration with which run creates the node. This catches options that are parsed but ignored.
 func TestAllOptionsAffectConfig(t *testing.T) {
 	all := Options{
 		Name:                "n1",
@@ -171,35 +173,43 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		BackupDirs:          []string{"/srv/backup"},
 		JoinAuthorization:   "Bearer t",
 		Datacenter:          "west",
+		ListenClientURLs:    []string{"http://10.0.0.1:1"},
+		V3Limits:            mvcc.Limits{TxnOps: 5},
+		LoginTimeout:        time.Hour,
+		BcryptCost:          5,
+		MaxLearners:         new(2),
+		MaxClockOffset:      time.Hour,
+		SocketDir:           "/run",
+		LicenseKey:          []byte{1},
+		PeerTLSUse:          peerTLSRequire,
+		SecretsKeyFile:      "key",
+		SecretReferences:    []string{"${secret:s}"},
+		SnapshotKeyFile:     "key",
+		Schedule:            schedule.Config{Location: "backup"},
 	}
-	config := func(o Options) node.ClusterConfig {
-		c := memberConfig(o, nil, nil)
-		// Functions cannot be compared.
-		c.Fatal = nil
-		c.Log = nil
-		c.StartGossip = nil
-		c.LookupHost = nil
-		c.ReadEtcdRestore = nil
-		return c
+	// These options configure the process, its ports or the APIs, or only a function's result depends on them.
+	notInConfig := []string{
+		"ListenOpsURLs", "OptionalOpsPort", "EtcdMetricsPort", "ClientMetrics", "Pprof", "UI", "Browsers", "V3",
+		"HTTPOnlyURLs", "HTTPOnlyPaths", "DisabledPaths", "LogLevel", "LogFormat", "AuditLog",
+		"TLS", "AutoTLS", "AutoTLSLife", "ExpiryWarning", "CertificateUsers", "PeerTLS", "EtcdWALDir", "settings",
 	}
+	env := environment{limits: limits.For(limits.Machine{Memory: 1 << 30, Heap: 1 << 30, Disk: 1 << 40, Files: 10_000})}
+	// Functions cannot be compared, but their addresses can.
+	config := func(o Options) []any {
+		c := nodeConfig(&o, env)
+		secrets := c.Secrets
+		c.Secrets = nil
+		return []any{fmt.Sprintf("%#v", c), secrets}
+	}
+	require.Equal(t, config(Options{}), config(Options{}))
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") ||
-			slices.Contains([]string{
-				"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics",
-				"EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule",
-				"ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir",
-				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "BcryptCost", "MaxLearners",
-				"DisabledPaths", "EtcdWALDir", "SnapshotKeyFile", "settings",
-			}, field.Name) {
-			continue // used directly by run
+		if slices.Contains(notInConfig, field.Name) {
+			continue
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)
-		if field.Name == "Encrypt" || field.Name == "BackupDirs" {
-			continue // used by StartGossip and the server
-		}
 		var one Options
 		reflect.ValueOf(&one).Elem().FieldByIndex(field.Index).Set(value)
-		assert.NotEqual(t, config(Options{}), config(one), field.Name)
+		assert.NotEqual(t, config(Options{}), config(one), "nodeConfig ignores %s", field.Name)
 	}
 }
 

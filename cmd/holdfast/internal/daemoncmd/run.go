@@ -8,18 +8,13 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"os"
 	"os/signal"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
-	"time"
 
-	"holdfast/cmd/holdfast/internal/bucket"
-	"holdfast/cmd/holdfast/internal/host"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
 	"holdfast/cmd/internal/program"
@@ -29,22 +24,9 @@ import (
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
 	"holdfast/internal/logs"
-	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/backup"
-	"holdfast/node/backup/replay"
-	"holdfast/node/bootstrap"
-	"holdfast/node/gossip"
-	"holdfast/node/keystore"
 	"holdfast/transport"
 )
-
-// tuneReplica sets replica options that have no flags. It is replaced only in builds with fault injection (see
-// faults.go).
-var tuneReplica = func(*node.ReplicaConfig) {}
-
-// now is the wall clock used by the bootstrap API. It is replaced only in builds with fault injection.
-var now = time.Now
 
 // run runs a node until it receives SIGTERM or SIGINT, or a listener fails. On SIGINT, a node started with --server or
 // --client also leaves the cluster.
@@ -81,29 +63,26 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
 		log.Warnf("TLS: %v", err)
 	}
-	v3Limits, serverLimits := clientLimits(&o, machine, limit, log)
+	_, serverLimits := o.clientLimits(limit)
+	warnAboutLimits(machine, limit, serverLimits, log)
 
 	// Create the node and its client APIs. They are started by daemon.Run.
-	cfg := nodeConfig(&o, limits.LimitConns(peerNetwork, limit.PeerConns), log)
-	cfg.V3Limits = v3Limits
-	cfg.Replica.Certificate = files.firstToExpire
 	guard := &memory.Guard{Critical: limit.Critical}
 	var warningServer atomic.Pointer[httpd.Server] // it is created after the node
-	cfg.Replica.Warnings = func() []string {
+	allWarnings := func() []string {
 		warnings := append(files.warnings(), guard.Warnings()...)
 		if server := warningServer.Load(); server != nil {
 			warnings = append(warnings, server.Warnings()...)
 		}
 		return warnings
 	}
-	cfg.Capacity = limit.Capacity
-	cfg.Replica.SnapshotBytes = limit.SnapshotLog
-	cfg.Replica.TrailingBytes = limit.TrailingLog
-	cfg.Replica.SegmentBytes = int(limit.LogSegment)
-	cfg.Replica.BufferBytes = limit.Buffers
-	cfg.Replica.WatchBytes = limit.Watches
-	tuneReplica(&cfg.Replica)
-	n := node.New(cfg)
+	n := node.New(nodeConfig(&o, environment{
+		limits:      limit,
+		peers:       limits.LimitConns(peerNetwork, limit.PeerConns),
+		log:         log,
+		warnings:    allWarnings,
+		certificate: files.firstToExpire,
+	}))
 	audit.node.Store(n)
 	svc := &service{
 		node:         n,
@@ -188,51 +167,16 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	return nil
 }
 
-// clientLimits returns the limits on v3 requests and on the client ports. It warns if the process has too few resources.
-func clientLimits(o *Options, machine limits.Machine, limit limits.Limits, log *logs.Logger) (mvcc.Limits, httpd.Limits) {
+// warnAboutLimits warns if the process has too few resources.
+func warnAboutLimits(machine limits.Machine, limit limits.Limits, server httpd.Limits, log *logs.Logger) {
 	if warning := limit.Warning(machine); warning != "" {
 		log.Warnf("%s", warning)
 	}
-	conns := limit.ClientConns
-	if o.Mode == node.ModeClient {
-		conns = limit.AgentConns
-	}
-	v3, server := o.requestLimits(httpd.Limits{
-		MaxConns:           conns,
-		MaxStreams:         limit.Streams,
-		MaxClientMemory:    limit.Clients,
-		MaxExecutingMemory: limit.Executing,
-	})
 	needed := limits.MemoryForClients(server.MaxClientMemory)
 	if server.MaxClientMemory > limit.Clients && needed > machine.Memory {
 		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
 			formatSize(int64(machine.Memory)), formatSize(int64(needed)))
 	}
-	return v3, server
-}
-
-// nodeConfig returns the part of the node's configuration that follows from the options alone.
-func nodeConfig(o *Options, peers transport.Network, log *logs.Logger) node.Config {
-	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
-	cfg := node.Config{
-		Config:       memberConfig(*o, log, peers),
-		Revision:     program.Revision(),
-		Secrets:      secrets,
-		Backups:      backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve)},
-		Schedule:     o.Schedule,
-		Checks:       bootstrapConfig(o),
-		LoginTimeout: o.LoginTimeout,
-		BcryptCost:   o.BcryptCost,
-		MaxLearners:  o.MaxLearners,
-	}
-	cfg.Schedule.Log = log
-	if path := o.SnapshotKeyFile; path != "" {
-		cfg.Schedule.Keys = func() (replay.Keys, error) { return replay.ReadKeys(path) }
-	}
-	cfg.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
-		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
-	}
-	return cfg
 }
 
 func logStarted(o *Options, m *node.Member, log *logs.Logger) {
@@ -266,25 +210,6 @@ func (o *Options) describePorts() string {
 		cmp.Or(strings.Join(o.ListenOpsURLs, ","), "none"))
 }
 
-// bootstrapConfig returns the configuration of the Redis Enterprise bootstrap API.
-func bootstrapConfig(o *Options) bootstrap.Config {
-	var listen []string
-	for _, u := range slices.Concat(o.ListenClientURLs, o.ListenPeerURLs) {
-		listen = append(listen, urlHost(u))
-	}
-	return bootstrap.Config{
-		Host:           host.Host{Listen: listen},
-		MaxClockOffset: o.MaxClockOffset,
-		SocketDir:      o.SocketDir,
-		LicenseKey:     o.LicenseKey,
-		Now:            now,
-		Settings: map[string]string{
-			"heartbeat-interval": strconv.FormatInt(o.HeartbeatInterval.Milliseconds(), 10),
-			"election-timeout":   strconv.FormatInt(o.ElectionTimeout.Milliseconds(), 10),
-		},
-	}
-}
-
 // isExposed reports whether any of the URLs is reachable from other machines.
 func isExposed(urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool {
@@ -309,55 +234,6 @@ func notifySignals(ctx context.Context, mode node.Mode) (stopped context.Context
 		stopInterrupt()
 		stopTerm()
 	}
-}
-
-// memberConfig returns the settings with which the node forms or joins its cluster.
-func memberConfig(o Options, log *logs.Logger, network transport.Network) node.ClusterConfig {
-	c := node.ClusterConfig{
-		Name:            o.Name,
-		DataDir:         o.DataDir,
-		Network:         network,
-		PeerURLs:        o.AdvertisePeerURLs,
-		DefaultPeerURLs: o.DefaultPeerURLs,
-		ClientURLs:      o.AdvertiseClientURLs,
-		Initial:         o.InitialCluster,
-		Existing:        o.InitialClusterState == stateExisting,
-		Token:           o.InitialClusterToken,
-		ForceNewCluster: o.ForceNewCluster,
-		HistoryEvents:   o.HistoryEvents,
-		QuotaBytes:      o.QuotaBytes,
-		Retention:       o.Retention,
-		Log:             log,
-		Build:           program.Version,
-		Datacenter:      o.Datacenter,
-		Mode:            o.Mode,
-		Bootstrap:       o.Bootstrap,
-		BootstrapExpect: o.BootstrapExpect,
-		DeadServerAfter: o.DeadServerAfter,
-		Join:            o.Join,
-		RetryJoin:       o.RetryJoin,
-		JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
-		LookupHost:      net.DefaultResolver.LookupHost,
-		ReadEtcdRestore: etcdRestoreReader(o.EtcdWALDir, log),
-		Replica: node.ReplicaConfig{
-			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
-		},
-		Fatal: func(err error) {
-			// The Raft log cannot be written or read. The member must stop responding to its peers immediately,
-			// without draining.
-			log.Errorf("fatal: %v; exiting (see docs/guides/troubleshooting.md)", err)
-			log.Flush()
-			os.Exit(1)
-		},
-	}
-	for _, u := range o.ListenPeerURLs {
-		c.ListenPeer = append(c.ListenPeer, HostPort(u))
-	}
-	if o.Mode != node.ModeStatic || o.Encrypt != nil {
-		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
-		c.StartGossip = func(c node.GossipConfig) (node.Gossip, error) { return gossip.Start(c, options) }
-	}
-	return c
 }
 
 // ports opens the listeners of the APIs.
