@@ -2,6 +2,8 @@ package plan
 
 import (
 	"maps"
+	"math/rand/v2"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -37,6 +39,22 @@ func TestDrawnPlansAndFaultsAreValid(t *testing.T) {
 		upgraded := slices.ContainsFunc(p.Upgrades, func(at int64) bool { return at > 0 })
 		assert.Equal(t, o.MixedVersions, upgraded)
 	})
+}
+
+func TestEveryActionAndParameterHasIntensity(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	drawn := map[string]bool{}
+	for _, spec := range fault.Specs() {
+		for range 20 {
+			parameters := drawParameters(r, &fault.Fault{Action: spec.Action}, fault.EventSpec{})
+			for field, value := range reflect.ValueOf(parameters).Fields() {
+				drawn[field.Name] = drawn[field.Name] || !value.IsZero()
+			}
+		}
+	}
+	for name, nonzero := range drawn {
+		assert.True(t, nonzero, "drawParameters never sets %s", name)
+	}
 }
 
 func TestOverridingOneChoiceKeepsTheOthers(t *testing.T) {

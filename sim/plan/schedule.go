@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -445,7 +446,8 @@ func drawRole(r *rand.Rand, spec fault.Spec, trigger fault.Trigger) fault.Role {
 	return oneOf(r, fault.Leader, fault.Leader, fault.Follower, fault.Any)
 }
 
-// drawParameters chooses the intensity of a fault. event is the zero value if the fault is not aimed at an event.
+// drawParameters chooses the intensity of a fault. event is the zero value if the fault is not aimed at an event. It panics
+// for an action that it does not list, because a fault with an intensity of zero would do nothing, and every run would pass.
 func drawParameters(r *rand.Rand, f *fault.Fault, event fault.EventSpec) fault.Parameters {
 	switch f.Action {
 	case fault.Kill, fault.PowerCut:
@@ -487,6 +489,10 @@ func drawParameters(r *rand.Rand, f *fault.Fault, event fault.EventSpec) fault.P
 		return fault.Parameters{Delay: uniform(r, 0, 7*time.Second), ViaAPI: chance(r, 50)}
 	case fault.Recover:
 		return fault.Parameters{Operations: uniform[int64](r, 0, 250), ViaAPI: chance(r, 50)}
+	case fault.Partition, fault.Clog, fault.Reset, fault.DNSOutage, fault.Silence, fault.Firewall, fault.BlackHole,
+		fault.Stop, fault.Pause, fault.HungDisk, fault.DamageDisk, fault.ClockStall, fault.Location, fault.StaleLeader,
+		fault.TransferLeader, fault.ChangeMembers, fault.Mistake, fault.Restore, fault.SplitBrain:
+		return fault.Parameters{} // these actions have no intensity
 	}
-	return fault.Parameters{}
+	panic(fmt.Sprintf("drawParameters has no case for the action %s", f.Action))
 }
