@@ -1,6 +1,7 @@
 package holdfast_test
 
 import (
+	"context"
 	"fmt"
 	"log"
 	"net/http"
@@ -18,7 +19,9 @@ func ExampleStart() {
 	}
 	defer os.RemoveAll(dir)
 
-	d, err := holdfast.Start(holdfast.Config{DataDir: dir, ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	d, err := holdfast.Start(ctx, holdfast.Config{DataDir: dir, ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -34,4 +37,5 @@ func ExampleStart() {
 	}
 	defer response.Body.Close()
 	fmt.Println(response.Status)
+	// Output: 201 Created
 }

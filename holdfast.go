@@ -39,6 +39,9 @@ type Config struct {
 	// InitialCluster maps the name of each member of a new cluster, including this one, to the host:port address at which
 	// its peers reach it. The default is this member alone.
 	InitialCluster map[string]string
+	// Existing is set for a member that was added to a running cluster, like --initial-cluster-state=existing.
+	// InitialCluster then lists all current members. It has no effect once the member has data.
+	Existing bool
 	// ClientListener, if not nil, replaces ClientAddr. It is closed when the daemon stops or fails to start.
 	ClientListener net.Listener
 	// Network connects the member to its peers. The default is TCP.
@@ -72,9 +75,13 @@ type Daemon struct {
 }
 
 // Start starts a member that serves all APIs except the web console, the metrics and the v3 Snapshot method. It returns
-// once the member has read its data and opened its ports, but does not wait for the other members; see
-// [Daemon.WaitReady]. The caller must call [Daemon.Close].
-func Start(cfg Config) (*Daemon, error) {
+// once the member has read its data and opened its ports, but does not wait for a leader; see [Daemon.WaitReady]. The
+// caller must call [Daemon.Close].
+//
+// A member without data first queries its peers, and waits while one of them belongs to another cluster. If ctx is done
+// before the member has started, the error wraps ctx.Err(), and states what the member was waiting for. Once Start has
+// returned, ctx has no effect.
+func Start(ctx context.Context, cfg Config) (*Daemon, error) {
 	if cfg.Network == nil {
 		cfg.Network = transport.TCP()
 	}
@@ -86,14 +93,15 @@ func Start(cfg Config) (*Daemon, error) {
 		return nil, errors.Join(err, clients.Close(), peers.Close())
 	}
 
-	ctx, stop := context.WithCancel(context.Background())
+	running, stop := context.WithCancel(context.Background())
 	d := &Daemon{endpoint: urlOf(clients), stop: stop, done: make(chan struct{})}
 	started := make(chan *node.Member, 1)
 	run := cfg.runConfig(clients, peers)
+	run.StartContext = ctx
 	run.Started = func(m *node.Member) { started <- m }
 	go func() {
 		defer close(d.done)
-		d.err = daemon.Run(ctx, run)
+		d.err = daemon.Run(running, run)
 		_ = errors.Join(clients.Close(), peers.Close()) // they are already closed, unless the start has failed
 	}()
 	select {
@@ -145,6 +153,7 @@ func (c *Config) runConfig(clients, peers net.Listener) daemon.RunConfig {
 		ListenPeer: []string{peers.Addr().String()},
 		PeerURLs:   []string{urlOf(peers)},
 		ClientURLs: []string{c.advertisedURL(clients)},
+		Existing:   c.Existing,
 		Token:      node.DefaultToken,
 		Replica:    node.ReplicaConfig{ElectionTimeout: c.ElectionTimeout, HeartbeatInterval: c.HeartbeatInterval},
 	}

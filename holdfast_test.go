@@ -1,17 +1,18 @@
-//go:build gate
-
 package holdfast
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"holdfast/internal/bubble"
 	"holdfast/internal/clustertest"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) { clustertest.Main(m) }
 func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"}
 	for _, revision := range []int64{2, 3} {
-		d, err := Start(cfg)
+		d, err := Start(t.Context(), cfg)
 		require.NoError(t, err)
 		require.NoError(t, d.WaitReady(time.Minute))
 		result, err := d.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
@@ -36,7 +37,7 @@ func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 }
 
 func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
-	d, err := Start(Config{
+	d, err := Start(t.Context(), Config{
 		Name:           "a",
 		DataDir:        t.TempDir(),
 		ClientAddr:     "127.0.0.1:0",
@@ -46,10 +47,78 @@ func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
 	require.NoError(t, err)
 	assert.ErrorIs(t, d.WaitReady(time.Millisecond), ErrNotReady)
 	assert.False(t, d.IsLeader())
-	_, err = Start(Config{DataDir: t.TempDir(), ClientAddr: strings.TrimPrefix(d.Endpoint(), "http://")})
+	_, err = Start(t.Context(), Config{DataDir: t.TempDir(), ClientAddr: strings.TrimPrefix(d.Endpoint(), "http://")})
 	assert.ErrorContains(t, err, "listen for clients")
 	require.NoError(t, d.Close())
 	<-d.Done()
+}
+
+// memoryConfig returns the configuration of a member of a cluster whose hosts are named like its members.
+func memoryConfig(t *testing.T, network *transporttest.Memory, name string, members ...string) Config {
+	host := network.Host(name)
+	clients, err := host.Listen(name + ":2379")
+	require.NoError(t, err)
+	cfg := Config{Name: name, DataDir: t.TempDir(), ClientListener: clients, Network: host, InitialCluster: map[string]string{}}
+	for _, member := range members {
+		cfg.InitialCluster[member] = member + ":2380"
+	}
+	return cfg
+}
+
+// mustStart starts a member, and cancels the context of its start.
+func mustStart(t *testing.T, cfg Config) *Daemon {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	d, err := Start(ctx, cfg)
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, d.Close()) })
+	return d
+}
+
+func TestMemberWithoutDataIsReplaced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		config := func(name string) Config { return memoryConfig(t, network, name, "a", "b", "c") }
+		a, b, c := mustStart(t, config("a")), mustStart(t, config("b")), mustStart(t, config("c"))
+		for _, d := range []*Daemon{a, b, c} {
+			require.NoError(t, d.WaitReady(time.Minute))
+		}
+		written, err := c.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
+		require.NoError(t, err)
+		require.NoError(t, c.Close())
+
+		_, err = Start(t.Context(), config("c")) // with a new directory
+		require.ErrorIs(t, err, node.ErrBootstrapped)
+		require.NoError(t, a.member.RemoveMember(t.Context(), node.Embedder(), c.member.ID()))
+		_, err = a.member.AddMember(t.Context(), node.Embedder(), []string{"http://c:2380"}, false)
+		require.NoError(t, err)
+
+		cfg := config("c")
+		cfg.Existing = true
+		replacement := mustStart(t, cfg)
+		require.NoError(t, replacement.WaitReady(time.Minute))
+		assert.NotEqual(t, c.member.ID(), replacement.member.ID())
+		next, err := replacement.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
+		require.NoError(t, err)
+		assert.Equal(t, written.Revision+1, next.Revision)
+	})
+}
+
+func TestBlockedStartReturnsItsReason(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		other := mustStart(t, memoryConfig(t, network, "b", "b"))
+		require.NoError(t, other.WaitReady(time.Minute))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err := Start(ctx, memoryConfig(t, network, "a", "a", "b"))
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.ErrorContains(t, err, "waiting for b:2380, which belongs to another cluster")
+
+		require.NoError(t, other.Close())
+		mustStart(t, memoryConfig(t, network, "a", "a", "b")) // the failed start has closed its ports
+	})
 }
 
 func TestFailedStartClosesListener(t *testing.T) {
@@ -63,7 +132,7 @@ func TestFailedStartClosesListener(t *testing.T) {
 		require.NoError(t, err)
 		cfg.ClientListener = listener
 		cfg.DataDir = t.TempDir()
-		_, err = Start(cfg)
+		_, err = Start(t.Context(), cfg)
 		assert.ErrorContains(t, err, message)
 		assert.ErrorIs(t, listener.Close(), net.ErrClosed)
 	}

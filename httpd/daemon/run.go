@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,8 @@ type RunConfig struct {
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
 	// HTTPOnlyPorts, if not nil, is like ClientPorts, but opens the listeners for [httpd.Server.ServeHTTPOnly].
 	HTTPOnlyPorts func() ([]net.Listener, error)
+	// StartContext, if not nil, replaces Run's context for [node.Node.Start]. If it is done first, Run returns that error.
+	StartContext context.Context
 	// Leave is closed to make the node leave its cluster and stop. It has no effect once Run's context is done.
 	Leave <-chan struct{}
 	// Waiting is called once an idle server or a client agent is serving all its ports. Started is called once the node
@@ -107,7 +110,7 @@ func start(ctx context.Context, cfg *RunConfig, openPorts *ports) error {
 			return err
 		}
 	}
-	if err := cfg.Node.Start(ctx); err != nil {
+	if err := cfg.Node.Start(cmp.Or(cfg.StartContext, ctx)); err != nil {
 		return err
 	}
 	if err := openPorts.open(cfg.ClientPorts, cfg.Server.Serve); err != nil {

@@ -1,6 +1,7 @@
 package holdfasttest
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -65,7 +66,7 @@ func (m *Member) start() {
 	m.t.Helper()
 	m.config.ClientListener = m.port.listen()
 	var err error
-	m.daemon, err = holdfast.Start(m.config)
+	m.daemon, err = holdfast.Start(context.Background(), m.config) // the test's context is canceled before its cleanups
 	m.check(err)
 }
 

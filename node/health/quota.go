@@ -177,7 +177,7 @@ func QuotaAdvice(view *kernel.View) string {
 
 func raiseWithinCapacity(view *kernel.View) string {
 	const advice = "raise the quota with holdfast quota set SIZE"
-	if view.Usage.Capacity == 0 {
+	if capacity := view.Usage.Capacity; capacity == 0 || capacity == kernel.MaxQuotaBytes { // an embedded member has no limit
 		return advice
 	}
 	return fmt.Sprintf("%s (a majority of the voters can hold %s)", advice, formatQuota(view.Usage.Capacity))

@@ -70,6 +70,11 @@ func TestShortages(t *testing.T) {
 	}
 }
 
+func TestAdviceOmitsUnlimitedCapacity(t *testing.T) {
+	view := store{memory: []int64{kernel.MaxQuotaBytes >> 10}, flag: 50}.view(t)
+	assert.Equal(t, "raise the quota with holdfast quota set SIZE", QuotaAdvice(view))
+}
+
 func TestAdviceNamesWhatLimitsQuota(t *testing.T) {
 	const raise = "quota set SIZE (a majority of the voters can hold 100KiB)"
 	for _, row := range []struct {

@@ -50,7 +50,7 @@ func TestIsolatedClientLosesElection(t *testing.T) {
 }
 
 func TestEmbeddedMember(t *testing.T) {
-	d, err := holdfast.Start(holdfast.Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
+	d, err := holdfast.Start(t.Context(), holdfast.Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
 	require.NoError(t, err)
 	defer d.Close()
 	require.NoError(t, d.WaitReady(time.Minute))

@@ -150,6 +150,14 @@ func (mgr *Manager) startPlannedMember(ctx context.Context, next plan) (err erro
 // needsPeers reports whether the start must query its peers and decide again.
 func (p plan) needsPeers() bool { return p.action == actionQuery || p.action == actionWait }
 
+// interrupted returns the error of a start whose context is done while it needs its peers.
+func (p plan) interrupted(cause error) error {
+	if p.action == actionWait {
+		return fmt.Errorf("%s: %w; %s", p.obstacle.what, cause, p.obstacle.advice)
+	}
+	return fmt.Errorf("start: query peers: %w", cause)
+}
+
 // awaitPlan queries the peers until decide returns an error, or a plan that does not need them. It logs the warnings.
 func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, error) {
 	var logged []string
@@ -177,9 +185,10 @@ func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, e
 	began := time.Now()
 	unblocked := began
 	var p peers
+	last := first // the plan after the last complete round of queries
 	redecide := func() (plan, error) {
 		if err := ctx.Err(); err != nil { // canceled queries do not show that the peers are down
-			return plan{}, fmt.Errorf("start: query peers: %w", err)
+			return plan{}, last.interrupted(err)
 		}
 		p.elapsed = time.Since(began)
 		p.unblockedFor = time.Since(unblocked)
@@ -208,6 +217,7 @@ func (mgr *Manager) awaitPlan(ctx context.Context, cfg *Config, d disk) (plan, e
 		if err != nil || !next.needsPeers() {
 			return next, err
 		}
+		last = next
 		if next.action == actionWait {
 			cfg.Log.WarnRecurring(next.obstacle.what, next.obstacle.advice)
 			p.wasBlocked = true
