@@ -52,12 +52,14 @@ func saveFile(dir string, seed uint64, extension string, content []byte) (string
 }
 
 // PrintRunCommand prints the command that reproduces the scenario from its seed.
-func (s Scenario) PrintRunCommand(w io.Writer) {
+func (s Scenario) PrintRunCommand(w io.Writer) { printCommand(w, "reproduce", s.runCommand()) }
+
+func (s Scenario) runCommand() string {
 	args := []string{executable, "run"}
 	if s.Twice {
 		args = []string{executable, "smoke"}
 	}
-	printCommand(w, "reproduce", strings.Join(append(args, s.Args()...), " "))
+	return strings.Join(append(args, s.Args()...), " ")
 }
 
 // PrintLogCommands prints the commands that shrink and report the decision log in the named file.

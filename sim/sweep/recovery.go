@@ -96,24 +96,25 @@ func (t *recoveryTimes) exceeded() []string {
 	return missing(facts...)
 }
 
-// write prints a table of the classes that have samples. It omits the thresholds for which there are too few.
-func (t *recoveryTimes) write(w io.Writer) {
-	if len(t.byClass) == 0 {
+// write prints a table of the classes that have enough samples for a median or, if all is set, any samples. It omits the
+// percentiles for which there are too few.
+func (t *recoveryTimes) write(w io.Writer, all bool) {
+	rows := slices.DeleteFunc(slices.Clone(thresholds), func(row threshold) bool {
+		count := len(t.byClass[row.class])
+		return count == 0 || count < medianSamples && !all
+	})
+	if len(rows) == 0 {
 		return
 	}
 	const format = "%-22s %7v  %-18s  %-15s  %s\n"
 	fmt.Fprintf(w, format, "recovery in seconds", "samples", "median (threshold)", "p90 (threshold)", "worst (seed)")
-	for _, row := range thresholds {
+	for _, row := range rows {
 		count := len(t.byClass[row.class])
-		if count == 0 {
-			continue
-		}
 		cell := func(percent, minSamples int, bound float64) string {
-			text := fmt.Sprintf("%.2f", t.percentile(row.class, percent).took.Seconds())
-			if count >= minSamples {
-				text += fmt.Sprintf(" (%g)", bound)
+			if count < minSamples {
+				return "-"
 			}
-			return text
+			return fmt.Sprintf("%.2f (%g)", t.percentile(row.class, percent).took.Seconds(), bound)
 		}
 		worst := t.percentile(row.class, 100)
 		fmt.Fprintf(w, format, row.class, count, cell(50, medianSamples, row.median), cell(90, p90Samples, row.p90),

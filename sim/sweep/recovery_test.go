@@ -28,6 +28,7 @@ func TestOnlyPercentilesWithEnoughSamplesFailSweep(t *testing.T) {
 	} {
 		var output strings.Builder
 		sw := &sweep{stdout: &output}
+		sw.Verbose = true
 		for seed, times := range [][]time.Duration{make([]time.Duration, c.fast), slices.Repeat([]time.Duration{50 * time.Second}, c.slow)} {
 			r := passedRun(uint64(seed))
 			r.report.Measurements = sim.Measurements{"kill": times}
@@ -36,6 +37,25 @@ func TestOnlyPercentilesWithEnoughSamplesFailSweep(t *testing.T) {
 		assert.Equal(t, c.want == "", sw.conclude(nil) == 0, name)
 		assert.Contains(t, output.String(), c.want, name)
 		assert.Contains(t, output.String(), "50.00 (0x1)", "%s: the worst seed", name)
+	}
+}
+
+func TestTableOmitsPercentilesWithTooFewSamples(t *testing.T) {
+	for _, c := range []struct {
+		samples int
+		all     bool
+		want    string
+	}{
+		{samples: medianSamples - 1, want: `^$`},
+		{samples: medianSamples - 1, all: true, want: `\nkill +14 +- +- +1.00 `},
+		{samples: medianSamples, want: `\nkill +15 +1.00 \(0.2\) +- +1.00 `},
+		{samples: p90Samples, want: `\nkill +50 +1.00 \(0.2\) +1.00 \(0.3\) +1.00 `},
+	} {
+		var times recoveryTimes
+		times.add(&Result{Measurements: sim.Measurements{"kill": slices.Repeat([]time.Duration{time.Second}, c.samples)}})
+		var output strings.Builder
+		times.write(&output, c.all)
+		assert.Regexp(t, c.want, output.String())
 	}
 }
 

@@ -37,6 +37,8 @@ type Result struct {
 	CheckTimeouts int              `json:"check_timeouts"`
 	Stats         sim.Stats        `json:"stats"`
 	Measurements  sim.Measurements `json:"measurements,omitempty"`
+	// Passed lists the checkers that had something to check. It is empty unless the verdict is ok.
+	Passed []string `json:"passed,omitempty"`
 	// Probes counts how often each probe was reached.
 	Probes       map[string]int `json:"probes,omitempty"`
 	Covered      build.Coverage `json:"covered,omitempty"`
@@ -77,7 +79,7 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 		Seed: Hex(rep.Seed), Nodes: rep.Plan.Nodes, Module: rep.Module, Before: rep.Before, Hash: Hex(rep.Hash),
 		Verdict: rep.Verdict, Fired: rep.Fired, Detail: rep.Detail,
 		OK: rep.OK, Failed: rep.Failed, Unknown: rep.Unknown, Operations: rep.Operations,
-		Checks: len(rep.Checks), CheckTimeouts: rep.CheckTimeouts,
+		Checks: len(rep.Checks), CheckTimeouts: rep.CheckTimeouts, Passed: passedCheckers(rep),
 		Stats: rep.Stats, Probes: rep.Probes, Covered: rep.Covered, Counts: rep.Counts, VirtualNanos: rep.VirtualNanos,
 		Mutants: rep.Mutants, Measurements: rep.Measurements,
 	}

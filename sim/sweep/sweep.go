@@ -174,12 +174,17 @@ func (sw *sweep) writeTables(w io.Writer) {
 func (sw *sweep) conclude(interrupted error) int {
 	t := &sw.totals
 	sw.writeTables(sw.details(sw.stdout))
-	t.times.write(sw.stdout)
+	t.checked.write(sw.stdout)
+	t.times.write(sw.stdout, sw.Verbose)
 	sw.coverage.WriteSummary(sw.stdout)
 	fmt.Fprintln(sw.stdout, t.summary())
 	fmt.Fprintln(sw.stdout, t.variantSummary())
 	if n := uint64(t.played()); n < sw.Seeds {
 		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.Seeds)
+	}
+	if t.passed == t.played() { // the other seeds have printed their commands
+		fmt.Fprintln(sw.stdout, "each seed repeats its run exactly; to see the first seed's timeline, run:")
+		fmt.Fprintf(sw.stdout, "  %s --verbose\n", sw.Scenario.with(sw.From).runCommand())
 	}
 	verdict, code := sim.VerdictOK, 0
 	lacking := sw.unmetRequirements()

@@ -199,7 +199,7 @@ func TestSweepPrintsTablesOnlyIfVerbose(t *testing.T) {
 	sw, out := played(t, 4, nil)
 	_, err := sw.run(t.Context())
 	require.NoError(t, err)
-	assert.Regexp(t, `^simulated 4m0s with \d+ operations and 12 faults\n2 of \d+ fault variants happened\nsweep .* verdict=ok\n$`, out.String())
+	assert.Regexp(t, `^simulated 4m0s with \d+ operations and 12 faults\n2 of \d+ fault variants happened\neach seed .*\n  bin/holdfast-sim run --seed 0x.* --verbose\nsweep .* verdict=ok\n$`, out.String())
 
 	sw, out = played(t, 4, nil)
 	sw.Verbose = true

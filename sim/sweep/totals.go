@@ -27,7 +27,8 @@ type totals struct {
 	installs, lossyPowerCuts, wrappedWatches, lateExpiries int
 	probes                                                 probes
 
-	times recoveryTimes
+	times   recoveryTimes
+	checked propertyCounts
 }
 
 // add records the outcome of one seed. A seed without a report counts as failed.
@@ -49,6 +50,10 @@ func (t *totals) add(o *runResult) {
 		return
 	}
 	t.times.add(r)
+	if t.checked == nil {
+		t.checked = propertyCounts{}
+	}
+	t.checked.add(r.Passed)
 	t.virtual += time.Duration(r.VirtualNanos)
 	t.ok += r.OK
 	t.failed += r.Failed
