@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"reflect"
+	"slices"
 	"strings"
 
 	"holdfast/jepsen/anomaly"
@@ -18,12 +19,38 @@ const maxListed = 3
 // Summary describes the request in one line.
 func (o *Op) Summary() string {
 	if o.Request.Kind == Watch {
-		return "watch stream"
+		var spans []Span
+		for _, r := range o.Request.Stream {
+			if r.Kind == CreateWatch {
+				spans = append(spans, r.Span)
+			}
+		}
+		if len(spans) == 0 {
+			return "watch stream"
+		}
+		return "watch stream of " + text(spans)
 	}
 	if o.Repair != nil {
 		return o.Request.name() + " " + text(o.Repair)
 	}
 	return text(o.Request)
+}
+
+// Method returns the name of the request's method without its service, such as "Put".
+func (o *Op) Method() string { return path.Base(string(o.Request.Kind)) }
+
+// FirstKey returns the key of the request or, for a transaction or a stream, the first key in it. It returns "" if there
+// is none.
+func (o *Op) FirstKey() string {
+	r := &o.Request
+	key := r.Key
+	for _, c := range r.If {
+		key = cmp.Or(key, c.Key)
+	}
+	for _, part := range slices.Concat(r.Stream, r.Then, r.Else) {
+		key = cmp.Or(key, part.Key)
+	}
+	return key
 }
 
 // ResponseSummary describes the response in one line. It returns "" if the response has only a header.

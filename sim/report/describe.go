@@ -57,13 +57,11 @@ var verbs = map[jepsen.Kind]string{ // never iterated
 	jepsen.SetDir:       "PUTs the directory",
 	jepsen.Save:         "snapshot of",
 	jepsen.StaleSave:    "stale snapshot of",
-	jepsen.Restore:      "restores",
 	jepsen.PutAccess:    "changes users or roles with a PUT to",
 	jepsen.DeleteAccess: "changes users or roles with a DELETE of",
 	jepsen.PostAccess:   "creates a token with a POST to",
 	jepsen.Manage:       "request",
 	jepsen.Backup:       "table backup of",
-	jepsen.RestoreTable: "restores a table in",
 	jepsen.RemoveDir:    "removes the directory",
 	jepsen.RemoveAll:    "recursively removes",
 	jepsen.Watch:        "watch of",
@@ -76,9 +74,14 @@ func (t *summarizer) describeRequest(o *jepsen.Operation) string {
 		return fmt.Sprintf("client %d's v3 %s via %s", o.Client(), clip(abbreviateRuns(o.V3.Summary())), t.member(o.Member))
 	}
 	var b strings.Builder
-	if o.Op.Reads() {
+	switch {
+	case o.Op == jepsen.Restore:
+		fmt.Fprintf(&b, "client %d restores a snapshot of the whole store", o.Client())
+	case o.Op == jepsen.RestoreTable:
+		fmt.Fprintf(&b, "client %d restores the table %s", o.Client(), o.Table)
+	case o.Op.Reads():
 		fmt.Fprintf(&b, "client %d's %s %s", o.Client(), verbs[o.Op], o.Key)
-	} else {
+	default:
 		fmt.Fprintf(&b, "client %d %s %s", o.Client(), verbs[o.Op], o.Key)
 	}
 	switch {

@@ -105,9 +105,9 @@ func find(h jepsen.History, process int, call int64) int {
 	return -1
 }
 
-// concerns reports whether an operation involves key, one of its ancestors or one of its descendants.
+// concerns reports whether an operation involves a v2 key, one of its ancestors or one of its descendants.
 func concerns(o *jepsen.Operation, key string) bool {
-	return key != "" && (o.Key == key || o.Node == key || strings.HasPrefix(o.Key, key+"/") ||
+	return key != "" && o.V3 == nil && (o.Key == key || o.Node == key || strings.HasPrefix(o.Key, key+"/") ||
 		strings.HasPrefix(key, strings.TrimSuffix(o.Key, "/")+"/") &&
 			!(o.Op.Reads() && !o.Recursive && o.Op != jepsen.List))
 }

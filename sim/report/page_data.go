@@ -3,8 +3,10 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
+	"holdfast/jepsen"
 	"holdfast/jepsen/etcdv2"
 	"holdfast/sim"
 	"holdfast/sim/fault"
@@ -109,12 +111,13 @@ func (r *Report) operations(d *data) {
 	t := &summarizer{src: r.src, focus: f}
 	for _, i := range kept {
 		o := &h[i]
+		kind, key := label(o)
 		d.Ops = append(d.Ops, operation{
 			Index:   i,
 			Process: o.Process,
-			Kind:    string(o.Op),
+			Kind:    kind,
 			Reads:   o.Op.Reads(),
-			Key:     clip(o.Key),
+			Key:     clip(key),
 			Call:    o.Call,
 			Return:  o.Return,
 			Outcome: string(o.Outcome),
@@ -125,6 +128,15 @@ func (r *Report) operations(d *data) {
 			Error:   clip(o.Error),
 		})
 	}
+}
+
+// label returns the name and the key with which the timeline shows an operation. A v3 key can contain any byte.
+func label(o *jepsen.Operation) (kind, key string) {
+	if o.V3 == nil {
+		return string(o.Op), o.Key
+	}
+	quoted := strconv.Quote(o.V3.FirstKey())
+	return o.V3.Method(), quoted[1 : len(quoted)-1]
 }
 
 // subject adds the highlighted finding to d.

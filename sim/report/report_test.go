@@ -14,6 +14,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/cluster"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/sim"
 	"holdfast/sim/fault"
 	"holdfast/sim/plan"
@@ -408,6 +409,34 @@ func pageOf(t *testing.T, src *Source) string {
 	var b bytes.Buffer
 	require.NoError(t, Make(src).WritePage(&b))
 	return b.String()
+}
+
+func TestV3OperationsAreLabeledWithMethodAndKey(t *testing.T) {
+	span := etcdv3.Span{Key: "k\x00"}
+	for want, request := range map[string]etcdv3.Request{
+		`Put k\x00`:   {Kind: etcdv3.Put, Span: span},
+		`Watch k\x00`: {Kind: etcdv3.Watch, Stream: []etcdv3.Request{{Kind: etcdv3.CreateWatch, Span: span}}},
+		`Txn k\x00`:   {Kind: etcdv3.Txn, If: []etcdv3.Compare{{Span: span}}},
+		`LeaseGrant `: {Kind: etcdv3.Grant},
+	} {
+		o := &jepsen.Operation{Op: jepsen.V3Write, Key: "/", V3: &etcdv3.Op{Request: request}}
+		kind, key := label(o)
+		assert.Equal(t, want, kind+" "+key)
+		assert.False(t, concerns(o, "/a"), "v2 has its own keys")
+	}
+}
+
+func TestSummaryListsRestoresThatMayHaveTakenEffect(t *testing.T) {
+	src := scene()
+	src.Recording.History = append(src.Recording.History,
+		jepsen.Operation{Process: 7, Call: 3500 * ms, Return: 3600 * ms, Op: jepsen.Restore, Key: "/", Outcome: jepsen.OK},
+		jepsen.Operation{Process: 8, Call: 3500 * ms, Return: 3600 * ms, Op: jepsen.RestoreTable, TableBackup: jepsen.TableBackup{Table: "t"}, Outcome: jepsen.Unknown},
+		jepsen.Operation{Process: 9, Call: 3500 * ms, Return: 3600 * ms, Op: jepsen.Restore, Key: "/", Outcome: jepsen.Fail},
+	)
+	lines := fmt.Sprint(Summarize(src).Lines)
+	assert.Contains(t, lines, "client 7 restores a snapshot of the whole store")
+	assert.Contains(t, lines, "client 8 restores the table t")
+	assert.NotContains(t, lines, "client 9")
 }
 
 // Arbitrary keys and values do not affect the page's markup, and can be recovered from its data.

@@ -59,6 +59,7 @@ func summarize(src *Source, f *focus) *Summary {
 	t.faults()
 	t.acts()
 	t.snapshots()
+	t.restores()
 	t.order()
 	if f != nil {
 		s.Diagnosis = t.diagnose()
@@ -273,6 +274,15 @@ func (t *summarizer) snapshots() {
 	}
 }
 
+// restores adds a line for each restore that may have taken effect, because it explains why earlier writes are gone.
+func (t *summarizer) restores() {
+	for i := range t.src.Recording.History {
+		if o := &t.src.Recording.History[i]; o.Op.Restores() && o.Outcome != jepsen.Fail {
+			t.operation(i)
+		}
+	}
+}
+
 // cutToFocus removes all lines after the finding and, if there are too many, those long before it.
 func (t *summarizer) cutToFocus() {
 	f := t.focus
@@ -314,7 +324,9 @@ func (t *summarizer) operations() {
 	slices.SortStableFunc(before, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	before = before[max(len(before)-maxKeyOps, 0):]
 	for _, i := range append(before, f.ops...) {
-		t.operation(i)
+		if listed := slices.ContainsFunc(t.lines, func(l Line) bool { return l.Op == i }); !listed { // see restores
+			t.operation(i)
+		}
 	}
 }
 
