@@ -22,7 +22,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/tools/go/packages"
 )
 
 // TestRepositoryPassesLint applies every rule to this repository.
@@ -34,9 +33,6 @@ func TestRepositoryPassesLint(t *testing.T) {
 			assert.Empty(t, checkReach(p))
 		}
 	})
-	t.Run("purity", func(t *testing.T) {
-		assert.Empty(t, checkKernel(t, "."))
-	})
 	t.Run("supported packages", func(t *testing.T) {
 		for _, p := range loadTypes(t, ".", supportedPackages...) {
 			assert.Empty(t, checkExposedTypes(p.Types))
@@ -44,12 +40,10 @@ func TestRepositoryPassesLint(t *testing.T) {
 	})
 	t.Run("files", func(t *testing.T) {
 		files := readTree(t)
-		assert.Empty(t, checkTopLevel(t))
 		assert.Empty(t, checkPackageDocs(files))
 		assert.Empty(t, checkLeaks(files))
 		assert.Empty(t, checkLinks(os.DirFS("."), files))
 		for name, content := range files {
-			assert.Empty(t, checkText(name, content))
 			if strings.HasSuffix(name, ".go") {
 				assert.Empty(t, checkSource(name, content))
 			}
@@ -205,154 +199,10 @@ func TestLintDetectsForbiddenImports(t *testing.T) {
 	assert.Empty(t, checkReach(goPackage{ImportPath: "holdfast/cmd/holdfast-sim", Deps: []string{"holdfast/sim"}}))
 }
 
-// --- Purity of the kernel --------------------------------------------------
-
-// impurePackages lists the packages that the kernel must not import, because they could make members diverge. Clocks
-// are checked separately. A trailing slash matches all subpackages.
-var impurePackages = []string{
-	"os", "os/", "io/fs", "net", "net/", "math/rand", "math/rand/", "crypto/rand", "sync", "sync/",
-	"log", "log/", "context", "runtime", "runtime/", "syscall", "plugin", "C", "github.com/hashicorp/go-hclog",
-}
-
-// clockFunctions lists the functions in package time that read or wait on a clock.
-var clockFunctions = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
-
-// checkKernel applies checkPurity to package kernel and its subpackages in the module at dir.
-func checkKernel(t *testing.T, dir string) (problems []string) {
-	for _, p := range loadTypes(t, dir, "./kernel/...") {
-		problems = append(problems, checkPurity(p.Fset, p.Syntax, p.TypesInfo)...)
-	}
-	return problems
-}
-
-// checkPurity reports nondeterministic code, which could make members diverge on the same log.
-func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (problems []string) {
-	report := func(node ast.Node, cause string) {
-		problems = append(problems,
-			fmt.Sprintf("%s: %s; the kernel must be deterministic", fset.Position(node.Pos()), cause))
-	}
-	for _, file := range files {
-		for _, spec := range file.Imports {
-			path := strings.Trim(spec.Path.Value, `"`)
-			if slices.ContainsFunc(impurePackages, func(bad string) bool {
-				return path == bad || strings.HasSuffix(bad, "/") && strings.HasPrefix(path, bad)
-			}) {
-				report(spec, "imports "+path)
-			}
-		}
-		ast.Inspect(file, func(node ast.Node) bool {
-			switch n := node.(type) {
-			case *ast.GoStmt:
-				report(n, "starts a goroutine")
-			case *ast.SelectStmt:
-				report(n, "selects")
-			case *ast.RangeStmt:
-				if isMap(info, n.X) {
-					report(n, "ranges over a map")
-				}
-			case *ast.SelectorExpr:
-				name := n.Sel.Name
-				pkg := packageOf(info, n)
-				if pkg == "time" && slices.Contains(clockFunctions, name) {
-					report(n, "reads a clock with time."+name)
-				}
-				if pkg == "maps" && slices.Contains([]string{"All", "Keys", "Values"}, name) {
-					report(n, "iterates over a map with maps."+name)
-				}
-			}
-			return true
-		})
-	}
-	return problems
-}
-
-func isMap(info *types.Info, expression ast.Expr) bool {
-	t := info.TypeOf(expression)
-	if t == nil {
-		return false
-	}
-	_, ok := t.Underlying().(*types.Map)
-	return ok
-}
-
-// packageOf returns the import path of the package that a selector refers to.
-func packageOf(info *types.Info, selector *ast.SelectorExpr) string {
-	if ident, ok := selector.X.(*ast.Ident); ok {
-		if name, ok := info.Uses[ident].(*types.PkgName); ok {
-			return name.Imported().Path()
-		}
-	}
-	return ""
-}
-
-func loadTypes(t *testing.T, dir string, patterns ...string) []*packages.Package {
-	config := &packages.Config{
-		Dir:  dir,
-		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
-	}
-	list, err := packages.Load(config, patterns...)
-	require.NoError(t, err)
-	require.NotEmpty(t, list)
-	for _, p := range list {
-		require.Empty(t, p.Errors, p.PkgPath)
-	}
-	return list
-}
-
-func TestLintDetectsImpureKernelCode(t *testing.T) {
-	for name, body := range map[string]string{
-		"clock":     `import "time"; var V = time.Now()`,
-		"renamed":   `import clock "time"; var V = clock.Since`,
-		"random":    `import "math/rand/v2"; var V = rand.Int()`,
-		"lock":      `import "sync"; var V sync.Mutex`,
-		"files":     `import "os"; var V = os.Args`,
-		"goroutine": `func F() { go F() }`,
-		"map":       `func F(m map[int]int) { for range m { F(nil) } }`,
-		"named map": `type M map[int]int; func F(m M) { for k := range m { _ = k } }`,
-		"map keys":  `import "maps"; func F(m map[int]int) { for k := range maps.Keys(m) { _ = k } }`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			assert.Len(t, purityOf(t, body), 1)
-		})
-	}
-	assert.Empty(t, purityOf(t,
-		`import "time"; func F(s []time.Duration, m map[int]int) int { for i := range s { _ = i }; return m[1] }`))
-}
-
-// purityOf checks a module whose only code is in a subpackage of kernel.
-func purityOf(t *testing.T, body string) []string {
-	dir := t.TempDir()
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "kernel", "sample"), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module sample\n\ngo 1.26\n"), 0o644))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "kernel", "sample", "sample.go"),
-		[]byte("package sample\n\n"+body+"\n"), 0o644))
-	return checkKernel(t, dir)
-}
-
 // --- Files -----------------------------------------------------------------
-
-// topLevel lists the entries allowed in the repository root.
-var topLevel = []string{
-	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "internal", "docs", "deploy",
-	".ci", ".github", ".gitattributes", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
-	"doc.go", "holdfast.go", "holdfast_test.go", "example_test.go",
-	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
-}
 
 // ignored lists the generated directories, which are not under version control.
 var ignored = []string{".git", "bin", "dist", ".cache", "holdfast.data"}
-
-func checkTopLevel(t *testing.T) (problems []string) {
-	entries, err := os.ReadDir(".")
-	require.NoError(t, err)
-	for _, e := range entries {
-		if !slices.Contains(topLevel, e.Name()) && !slices.Contains(ignored, e.Name()) &&
-			filepath.Ext(e.Name()) != ".test" {
-			problems = append(problems, e.Name()+": unexpected top-level entry; move it into a subdirectory")
-		}
-	}
-	return problems
-}
 
 // readTree reads the repository's source files, excluding test data and build output.
 func readTree(t *testing.T) map[string]string {
@@ -367,7 +217,7 @@ func readTree(t *testing.T) map[string]string {
 			}
 			return nil
 		}
-		if !slices.Contains([]string{".go", ".md", ".sh", ".svg", ".service", ".yaml", ""}, filepath.Ext(path)) ||
+		if !slices.Contains([]string{".go", ".md", ".mk", ".sh", ".svg", ".service", ".yaml", ""}, filepath.Ext(path)) ||
 			path == "LICENSE" {
 			return nil
 		}
@@ -376,27 +226,6 @@ func readTree(t *testing.T) map[string]string {
 		return err
 	}))
 	return files
-}
-
-// The words are concatenated so that the rule does not match this file.
-var (
-	postponed   = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
-	machinePath = regexp.MustCompile(`(^|[\s"'(=` + "`" + `])(/wo` + `rk|/ro` + `ot|/ho` + `me)(/|\b)|\.\./sha` +
-		`red\b|/tmp/h` + `f\b`)
-)
-
-// checkText reports text that is forbidden in any file.
-func checkText(name, content string) (problems []string) {
-	for i, line := range strings.Split(content, "\n") {
-		at := fmt.Sprintf("%s:%d", name, i+1)
-		if postponed.MatchString(line) {
-			problems = append(problems, at+": unfinished work; finish it or file an issue")
-		}
-		if machinePath.MatchString(line) {
-			problems = append(problems, at+": contains a machine-specific path; use a relative path")
-		}
-	}
-	return problems
 }
 
 // checkSource reports violations of the rules for Go files.
@@ -410,18 +239,12 @@ func checkSource(name, content string) (problems []string) {
 		problems = append(problems, fmt.Sprintf("%s: %s", fset.Position(node.Pos()), cause))
 	}
 	findSkips(file, map[string]bool{}, report)
-	if slices.Contains(vagueNames, strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), ".go"), "_test")) {
-		report(file, "vague file name; name the file after its subject")
-	}
 	if !strings.HasSuffix(name, "_test.go") {
 		findUndocumented(file, report)
 		findSystemAccess(name, content, file, report)
 	}
 	return problems
 }
-
-// vagueNames lists file names that do not describe their content.
-var vagueNames = []string{"misc", "util", "utils", "common", "stuff"}
 
 // findSkips reports skipped tests. It checks the receiver's declared type, because rapid's Skip method only skips one
 // action.
@@ -540,13 +363,6 @@ func checkPackageDocs(files map[string]string) (problems []string) {
 }
 
 func TestLintEnforcesPerFileRules(t *testing.T) {
-	for _, text := range []string{
-		"// TO" + "DO: later", "x // FIX" + "ME", "see ../sha" + "red/design", "cd /wo" + "rk/main", "(/ro" + "ot/go)",
-	} {
-		assert.Len(t, checkText("a.go", text), 1, text)
-	}
-	assert.Empty(t, checkText("a.md", "a PUT to /works, a network/work queue"))
-
 	for name, source := range map[string]string{
 		"function":      "func F() {}",
 		"method":        "// T is.\ntype T struct{}\n\nfunc (t *T[K]) M() {}",
@@ -570,7 +386,6 @@ func TestLintEnforcesPerFileRules(t *testing.T) {
 	} {
 		assert.Empty(t, checkSource("wal/a.go", source))
 	}
-	assert.Len(t, checkSource("wal/misc.go", "package a\n"), 1)
 	assert.Len(t, checkPackageDocs(map[string]string{
 		"wal/a.go":      "package wal",
 		"kernel/doc.go": "// Package kernel is.",

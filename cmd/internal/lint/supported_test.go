@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/tools/go/packages"
 )
 
 // supportedPackages lists the packages whose whole API is supported according to docs/guides/go.md.
@@ -101,4 +102,18 @@ func TestLintDetectsExposedTypes(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "sample.go"), []byte(content), 0o644))
 		assert.Len(t, checkExposedTypes(loadTypes(t, dir, ".")[0].Types), problems, source)
 	}
+}
+
+func loadTypes(t *testing.T, dir string, patterns ...string) []*packages.Package {
+	config := &packages.Config{
+		Dir:  dir,
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
+	}
+	list, err := packages.Load(config, patterns...)
+	require.NoError(t, err)
+	require.NotEmpty(t, list)
+	for _, p := range list {
+		require.Empty(t, p.Errors, p.PkgPath)
+	}
+	return list
 }
