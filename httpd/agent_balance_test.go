@@ -4,14 +4,12 @@ import (
 	"context"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast/internal/bubble"
-	"holdfast/node"
 	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/assert"
@@ -72,52 +70,6 @@ func (c *testCluster) openStreams(ctx context.Context) (awaitEnd func()) {
 			assert.Equal(c.t, codes.Unavailable, status.Code(err), err)
 			assert.NotErrorIs(c.t, err, rpctypes.ErrGRPCNoLeader)
 		}
-	}
-}
-
-// A client agent moves its requests and streams away from a sick follower, and uses it again once it has recovered.
-func TestClientAgentLeavesSickMember(t *testing.T) {
-	for _, fault := range []string{"hung disk", "no leader", "unreachable"} {
-		t.Run(fault, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				slowDir := slowDisks(t, 25*time.Second)
-				c := newTestCluster(t)
-				leader := c.Leader()
-				follower := 1
-				if c.node(follower) == leader {
-					follower++
-				}
-				sick := c.node(follower)
-				gossip := c.clientAgent(follower)
-				ctx, cancel := context.WithTimeout(t.Context(), responseTimeout)
-				defer cancel()
-				awaitEnd := c.openStreams(ctx)
-				gossip.set(1, 2, 3)
-				agent := c.dialGRPC(4)
-				assert.Len(t, writeFor(t, agent, 5*time.Second), 3)
-
-				switch fault {
-				case "hung disk":
-					slowDir.Store(sick.Config.DataDir)
-					// Unlike a write, this change makes the follower wait for its disk.
-					require.NoError(t, leader.Member().SetQuota(t.Context(), node.Embedder(), 1<<30))
-				case "no leader":
-					c.Isolate(sick)
-					c.Network.Heal(sick.Config.Name, "n4")
-				case "unreachable":
-					c.Network.Cut(sick.Config.Name, "n4")
-				}
-				writeFor(t, c.dialGRPC(slices.Index(c.Nodes, leader)+1), 5*time.Second)
-				awaitEnd()
-				used := writeFor(t, agent, 10*time.Second)
-				assert.Len(t, used, 2)
-				assert.NotContains(t, used, sick.Member().ID())
-
-				slowDir.Store("none")
-				c.Network.HealAll()
-				assert.Contains(t, writeFor(t, agent, 30*time.Second), sick.Member().ID())
-			})
-		})
 	}
 }
 

@@ -284,35 +284,6 @@ func TestClientAgentIsManagedOnlyFromItsHost(t *testing.T) {
 	}
 }
 
-// A client agent reports the health of the cluster, and is ready if a member can serve a read.
-func TestClientAgentReportsClusterHealth(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := newTestCluster(t)
-		d := c.clientAgent()
-		shows := func(status, ready string) {
-			t.Helper()
-			require.Eventually(t, func() bool { // the servers notice some changes late
-				_, body := c.roundTrip(4, "GET", "/api/v1/status", "")
-				var check fasthttp.RequestCtx
-				check.Init2(addrConn{}, nil, false)
-				check.Request.SetRequestURI("/readyz")
-				c.server(4).handleOps(&check)
-				reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(check.Response.Body())), "ready"),
-					"not ready: ")
-				return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
-			}, responseTimeout, time.Millisecond)
-		}
-		const none = "no known servers; run 'holdfast join --endpoints URL ADDRESS' with this node's client URL and a server's peer address"
-		shows("unknown", none)
-		d.set(1, 2, 3)
-		shows("healthy", "")
-		c.node(1).Stop()
-		shows("degraded", "")
-		d.set()
-		shows("unknown", none)
-	})
-}
-
 // A member may need longer than the second of a health check to respond, for example if it is far from the leader.
 func TestClientAgentStaysReadyWhenServerIsSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

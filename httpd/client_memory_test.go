@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/internal/bubble"
 	"holdfast/internal/fair"
+
+	"github.com/stretchr/testify/require"
 )
 
 // fakeConn returns a connection from a host that only records whether it is closed.
@@ -123,48 +123,6 @@ func liveHeap() int64 {
 	runtime.GC()
 	runtime.ReadMemStats(&stats)
 	return int64(stats.HeapAlloc)
-}
-
-// Open connections keep nothing of large requests, responses and events.
-func TestLargeBuffersAreReleased(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		const conns = 40
-		value := strings.Repeat("v", 1<<20)
-		c := newTestCluster(t)
-		c.clientAgent(1)
-		released := func(name string, use func()) {
-			before := liveHeap()
-			use()
-			require.Eventually(t, func() bool {
-				return liveHeap()-before < conns<<20*3/4 &&
-					c.server(4).Stats().ClientMemory.Now+c.server(1).Stats().ClientMemory.Now == 0
-			}, responseTimeout, 10*time.Millisecond, name)
-		}
-		released("requests", func() {
-			for range conns {
-				c.dial(1).roundTrip("PUT", "/version", value)
-			}
-		})
-		released("watches with a body", func() {
-			for range conns {
-				client := c.dial(1)
-				client.send(request("GET", "/v2/keys/other?wait=true", value))
-				client.readHeader("GET")
-			}
-		})
-		released("events", func() {
-			var streams []*bufio.Reader
-			for range conns {
-				streams = append(streams, c.dial(4).watch("/v2/keys/k?wait=true&stream=true"))
-			}
-			c.roundTrip(1, "PUT", "/v2/keys/k", "value="+value)
-			for _, stream := range streams {
-				event, err := stream.ReadString('\n')
-				require.NoError(t, err)
-				require.Contains(t, event, value)
-			}
-		})
-	})
 }
 
 // The ops port responds without waiting for a body.

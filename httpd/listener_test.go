@@ -1,4 +1,4 @@
-//go:build unix && gate
+//go:build unix
 
 package httpd
 
@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node"
+
+	"github.com/stretchr/testify/require"
 )
 
 // When the process has no file descriptors left, clients get a response that says so. They are

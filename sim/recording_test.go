@@ -1,5 +1,3 @@
-//go:build gate
-
 package sim
 
 import (
@@ -7,14 +5,12 @@ import (
 	"context"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"holdfast/jepsen"
 	"holdfast/sim/engine"
 	"holdfast/transport"
 	"holdfast/transport/link"
@@ -25,43 +21,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// Recording does not affect the run, and the recording is consistent with the report.
-func TestRecordingDoesNotAffectRun(t *testing.T) {
-	o := toyOptions(6, "good")
-	o.Record = true
-	blind, err := Run(t.Context(), o)
-	require.NoError(t, err)
-	rec := &Recording{}
-	o.Record = false
-	o.Against = blind.Trace
-	o.Recording = rec
-	seen, err := Run(t.Context(), o)
-	require.NoError(t, err)
-	assert.Equal(t, blind.Line(), seen.Line())
-	assert.Nil(t, seen.Diverged)
-
-	assert.Equal(t, []string{"m1", "m2", "m3"}, rec.Members)
-	counted := slices.DeleteFunc(slices.Clone(rec.History), func(o jepsen.Operation) bool { return isDeliberateRejection(&o) })
-	assert.Len(t, counted, seen.OK+seen.Failed+seen.Unknown)
-	assert.NotEmpty(t, rec.Messages)
-	require.NotNil(t, rec.Run)
-	require.Len(t, rec.Faults, 2)
-	isolate, kill := rec.Faults[0], rec.Faults[1]
-	assert.Equal(t, "partition/isolate", isolate.Name())
-	assert.Equal(t, []int64{3e9, 4.5e9, 6e9}, []int64{isolate.At, isolate.End, kill.At})
-	killed := 0
-	for _, a := range rec.Events {
-		if a.What == "killed" {
-			killed++
-			assert.Equal(t, "m1", a.Who)
-		}
-	}
-	assert.Equal(t, seen.Counts.Kills, killed)
-	for _, m := range rec.Messages {
-		assert.True(t, m.Arrived == 0 || m.Arrived > m.Sent && m.Arrived >= m.Due, "%+v", m)
-	}
-}
 
 // A reused recording is cleared.
 func TestReusedRecordingIsCleared(t *testing.T) {

@@ -5,9 +5,11 @@ package sim
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
+	"holdfast/jepsen"
 	"holdfast/sim/fault"
 	"holdfast/sim/plan"
 
@@ -190,16 +192,92 @@ func TestInvalidRunOptionsAreRejected(t *testing.T) {
 	}
 }
 
-// Each verdict has a distinct exit status, which also differs from the statuses for failures and usage errors.
-func TestEachVerdictHasDistinctExitCode(t *testing.T) {
-	seen := map[int]bool{1: true, 2: true}
-	for _, v := range []Verdict{
-		VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout,
-	} {
-		assert.False(t, seen[v.ExitCode()], "%s", v)
-		seen[v.ExitCode()] = true
+// Recording does not affect the run, and the recording is consistent with the report.
+func TestRecordingDoesNotAffectRun(t *testing.T) {
+	o := toyOptions(6, "good")
+	o.Record = true
+	blind, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	rec := &Recording{}
+	o.Record = false
+	o.Against = blind.Trace
+	o.Recording = rec
+	seen, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	assert.Equal(t, blind.Line(), seen.Line())
+	assert.Nil(t, seen.Diverged)
+
+	assert.Equal(t, []string{"m1", "m2", "m3"}, rec.Members)
+	counted := slices.DeleteFunc(slices.Clone(rec.History), func(o jepsen.Operation) bool { return isDeliberateRejection(&o) })
+	assert.Len(t, counted, seen.OK+seen.Failed+seen.Unknown)
+	assert.NotEmpty(t, rec.Messages)
+	require.NotNil(t, rec.Run)
+	require.Len(t, rec.Faults, 2)
+	isolate, kill := rec.Faults[0], rec.Faults[1]
+	assert.Equal(t, "partition/isolate", isolate.Name())
+	assert.Equal(t, []int64{3e9, 4.5e9, 6e9}, []int64{isolate.At, isolate.End, kill.At})
+	killed := 0
+	for _, a := range rec.Events {
+		if a.What == "killed" {
+			killed++
+			assert.Equal(t, "m1", a.Who)
+		}
 	}
-	rep := Report{Seed: 0x1f, Module: "ab", Hash: 7, Verdict: VerdictOK}
-	assert.Equal(t, "seed=0x1f module=ab hash=0x0000000000000007 verdict=ok", rep.Line())
-	assert.False(t, strings.Contains(rep.Line(), "\n"))
+	assert.Equal(t, seen.Counts.Kills, killed)
+	for _, m := range rec.Messages {
+		assert.True(t, m.Arrived == 0 || m.Arrived > m.Sent && m.Arrived >= m.Due, "%+v", m)
+	}
+}
+
+// Setting NoDelays changes the run, which still replays deterministically.
+func TestRunWithoutSchedulingDelaysIsReproducible(t *testing.T) {
+	play := func(noDelays bool) (*Report, *Decisions, string) {
+		var log bytes.Buffer
+		o := toyOptions(6, "good")
+		o.Decisions.Plan.NoDelays = noDelays
+		o.Log = &log
+		head := strings.Join(o.Decisions.Plan.Lines(), "\n")
+		rep, err := Run(t.Context(), o)
+		require.NoError(t, err)
+		require.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
+		d, err := ReadDecisions(&log)
+		require.NoError(t, err)
+		assert.Equal(t, noDelays, d.Plan.NoDelays)
+		return rep, d, head
+	}
+	late, _, head := play(false)
+	assert.NotContains(t, head, "no delayed wake-ups")
+	noDelays, log, head := play(true)
+	assert.Contains(t, head, ", no delayed wake-ups")
+	assert.NotEqual(t, late.Hash, noDelays.Hash)
+	o := toyOptions(6, "good")
+	o.Decisions = log
+	again, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	assert.Equal(t, noDelays.Line(), again.Line())
+}
+
+// Priorities change the run, and its decision log reproduces it.
+func TestRunWithPrioritySchedulingIsReproducible(t *testing.T) {
+	play := func(p plan.Priorities) (*Report, *Decisions) {
+		var log bytes.Buffer
+		o := toyOptions(6, "good")
+		o.Decisions.Plan.Priorities = p
+		o.Log = &log
+		rep, err := Run(t.Context(), o)
+		require.NoError(t, err)
+		require.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
+		assert.Equal(t, p != (plan.Priorities{}), strings.Contains(log.String(), `"priorities":{"steps":`))
+		d, err := ReadDecisions(&log)
+		require.NoError(t, err)
+		return rep, d
+	}
+	uniform, _ := play(plan.Priorities{})
+	first, log := play(plan.Priorities{Steps: 100, Points: 3})
+	assert.NotEqual(t, uniform.Hash, first.Hash)
+	o := toyOptions(6, "good")
+	o.Decisions = log
+	again, err := Run(t.Context(), o)
+	require.NoError(t, err)
+	assert.Equal(t, first.Line(), again.Line())
 }

@@ -1,9 +1,8 @@
-//go:build gate
-
 package sim
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"holdfast/jepsen"
@@ -239,4 +238,18 @@ func TestLivenessFailureDoesNotHideSafetyViolation(t *testing.T) {
 		checks = append(checks, jepsen.Result{Checker: next.checker, Verdict: jepsen.Illegal})
 		assert.Equal(t, next.want, mostSevereFailure(checks).Checker)
 	}
+}
+
+// Each verdict has a distinct exit status, which also differs from the statuses for failures and usage errors.
+func TestEachVerdictHasDistinctExitCode(t *testing.T) {
+	seen := map[int]bool{1: true, 2: true}
+	for _, v := range []Verdict{
+		VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout,
+	} {
+		assert.False(t, seen[v.ExitCode()], "%s", v)
+		seen[v.ExitCode()] = true
+	}
+	rep := Report{Seed: 0x1f, Module: "ab", Hash: 7, Verdict: VerdictOK}
+	assert.Equal(t, "seed=0x1f module=ab hash=0x0000000000000007 verdict=ok", rep.Line())
+	assert.False(t, strings.Contains(rep.Line(), "\n"))
 }

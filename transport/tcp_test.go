@@ -1,4 +1,4 @@
-//go:build gate && !wasip1
+//go:build !wasip1
 
 package transport
 

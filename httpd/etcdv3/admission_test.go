@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,9 +21,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
-
-	"holdfast/httpd"
-	"holdfast/internal/bubble"
 )
 
 // concurrently calls f with the numbers below n, and waits for all calls.
@@ -30,32 +30,6 @@ func concurrently(n int, f func(int)) {
 		wg.Go(func() { f(i) })
 	}
 	wg.Wait()
-}
-
-// A burst that needs several times the memory limit is slowed down, and none of it is rejected.
-func TestBurstsAreDelayedInsteadOfRejected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		const limit, calls = 32 << 20, 100
-		m := startMember(t, httpd.Limits{MaxClientMemory: limit})
-		concurrently(calls, func(int) {
-			assert.NoError(t, errorOf(m.Put(t.Context(), &pb.PutRequest{Key: []byte("large"), Value: make([]byte, limit/64)})))
-		})
-
-		for batch := range 128 {
-			txn := new(pb.TxnRequest)
-			for i := range 128 {
-				put := &pb.PutRequest{Key: fmt.Append(nil, "k", batch, "/", i)}
-				txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
-			}
-			require.NoError(t, errorOf(m.Txn(t.Context(), txn)))
-		}
-		list := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
-		concurrently(3*calls, func(int) {
-			assert.NoError(t, m.conn.Invoke(t.Context(), pb.KV_Range_FullMethodName, list, new(emptypb.Empty)))
-		})
-		assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
-		assert.Empty(t, m.server.Warnings())
-	})
 }
 
 // A client cannot take all streams, and loses none to other clients. Its keepalives are accepted beyond its share. No

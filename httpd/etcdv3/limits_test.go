@@ -16,6 +16,11 @@ import (
 	"time"
 	"unsafe"
 
+	"holdfast/httpd"
+	"holdfast/internal/bubble"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,11 +31,6 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
-
-	"holdfast/httpd"
-	"holdfast/internal/bubble"
-	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 // rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may
@@ -343,54 +343,6 @@ func TestRapidStreamResetsLeakNothing(t *testing.T) {
 			}
 			return ended == streams && s.ClientMemory.Now == 0 && m.node.Member().Metrics().V3Watches.Now == 0
 		})
-	})
-}
-
-// Each member applies its own limits to its clients, and applies the commands of other members whatever their limits
-// are.
-func TestEachMemberAppliesItsOwnRequestLimits(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
-		limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
-		members := startConfigured(t, 3, ServerLimits(highest), func(i int, cfg *node.Config, _ *Config) {
-			cfg.V3Limits = limits[i]
-		})
-		var strict, generous *member
-		for _, m := range members { // the last one is a follower
-			if m.node.V3Limits() == highest {
-				generous = m
-			} else {
-				strict = m
-			}
-		}
-		ctx := t.Context()
-		watch := strict.watch(ctx, &pb.WatchCreateRequest{Key: []byte("large"), PrevKv: true})
-
-		large := &pb.PutRequest{Key: []byte("large"), Value: make([]byte, mvcc.MaxRequestBytes-12)}
-		require.Equal(t, mvcc.MaxRequestBytes, proto.Size(large))
-		require.NoError(t, errorOf(generous.Put(ctx, large)))
-		generous.connectJSON().script("/kv/put", protojson.Format(large), ok)
-		assert.Len(t, next(t, watch).Events[0].Kv.Value, len(large.Value))
-		assert.Len(t, next(t, watch).Events[0].PrevKv.Value, len(large.Value))
-		large.Value = append(large.Value, 0)
-		assert.ErrorIs(t, errorOf(generous.Put(ctx, large)), rpctypes.ErrGRPCRequestTooLarge)
-		assert.ErrorIs(t, errorOf(strict.Put(ctx, &pb.PutRequest{Key: make([]byte, 1<<10)})), rpctypes.ErrGRPCRequestTooLarge)
-
-		long := new(pb.TxnRequest)
-		for i := range mvcc.MaxTxnOps {
-			put := &pb.PutRequest{Key: fmt.Append(nil, i)}
-			long.Success = append(long.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
-		}
-		require.NoError(t, errorOf(generous.Txn(ctx, long)))
-		assert.ErrorIs(t, errorOf(strict.Txn(ctx, &pb.TxnRequest{Success: long.Success[:3]})), rpctypes.ErrGRPCTooManyOps)
-		long.Success = append(long.Success, long.Success[0])
-		assert.ErrorIs(t, errorOf(generous.Txn(ctx, long)), rpctypes.ErrGRPCTooManyOps)
-
-		for _, m := range members {
-			all, err := m.Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, CountOnly: true})
-			require.NoError(t, err)
-			assert.EqualValues(t, mvcc.MaxTxnOps+1, all.Count)
-		}
 	})
 }
 

@@ -14,8 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Rewrite is the value of the flag -rewrite. Packages share golden files, so rewrite one package at a time.
-var Rewrite = flag.Bool("rewrite", false, "regenerate the expected output; commit only changes that you can explain")
+// Rewrite is the value of the flag -rewrite. GOLDEN=rewrite sets it too, because a package that does not import this one
+// rejects the flag. Packages share golden files, so rewrite one package at a time.
+var Rewrite = flag.Bool("rewrite", os.Getenv("GOLDEN") == "rewrite",
+	"regenerate the expected output; commit only changes that you can explain")
 
 // The shared golden files, relative to the root of the repository.
 const (

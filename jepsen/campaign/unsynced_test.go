@@ -1,4 +1,4 @@
-//go:build linux && gate
+//go:build linux
 
 package campaign
 
@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/wal/faults"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"holdfast/wal/faults"
 )
 
 // Sectors that were not written since their last sync are unchanged, and an append-only file keeps all synced bytes.

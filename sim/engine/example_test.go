@@ -1,5 +1,3 @@
-//go:build gate
-
 package engine_test
 
 import (

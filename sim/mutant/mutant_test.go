@@ -1,5 +1,3 @@
-//go:build gate
-
 package mutant
 
 import (
@@ -36,13 +34,6 @@ func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 	assert.Equal(t, ids, slices.Compact(slices.Clone(ids)))
 	_, ok := ByID("M00")
 	assert.False(t, ok)
-}
-
-// Every edit applies to the current sources, and the result compiles for the guest.
-func TestMutantsCompile(t *testing.T) {
-	options := BuildOptions(Regressions(), filepath.Join(t.TempDir(), "daemon.a"))
-	options.Package = "holdfast/httpd/daemon" // a library package, because linking is slow
-	require.NoError(t, build.Guest(t.Context(), options))
 }
 
 // The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.

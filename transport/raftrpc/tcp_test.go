@@ -1,4 +1,4 @@
-//go:build gate && !wasip1
+//go:build !wasip1
 
 package raftrpc
 
@@ -9,10 +9,10 @@ import (
 	"io"
 	"testing"
 
+	"holdfast/transport"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // tcpPair is two servers on the operating system's TCP.

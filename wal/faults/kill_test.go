@@ -1,4 +1,4 @@
-//go:build gate && unix
+//go:build unix
 
 package faults
 

@@ -46,7 +46,7 @@ func checkLinks(tree fs.FS, files map[string]string) (problems []string) {
 				}
 			}
 		}
-		if path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") || name == "Makefile" ||
+		if path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") || name == "Makefile" || path.Ext(name) == ".mk" ||
 			strings.HasPrefix(name, "deploy/") {
 			for _, reference := range pageReference.FindAllString(content, -1) {
 				target, anchor, _ := strings.Cut(reference, "#")

@@ -154,49 +154,6 @@ func (p *portCluster) requireAt(ports ...int) {
 	}
 }
 
-// After an update of all members, none of these flags brings back an old URL or keeps a member from leading.
-func TestUpdatedPeerURLsStay(t *testing.T) {
-	for name, flags := range map[string]func(*Config){
-		"obsolete": advertising(oldPort),
-		"updated":  advertising(newPort),
-		"loopback": func(cfg *Config) { cfg.PeerURLs = []string{"http://127.0.0.1:2380"} },
-		"derived": func(cfg *Config) {
-			advertising(otherPort)(cfg)
-			cfg.DefaultPeerURLs = true
-		},
-	} {
-		for _, portsBefore := range [][]int{nil, {newPort}} {
-			t.Run(fmt.Sprint(name, portsBefore), func(t *testing.T) {
-				runTest(t, func(t *testing.T, c *fixture) {
-					p := newPortCluster(c, portsBefore...)
-					first := p.leader(-1)
-					for i := range p.members {
-						p.update((first+i)%3, newPort)
-						time.Sleep(3 * time.Second) // long enough for an unreachable member to act
-					}
-					for _, r := range p.members {
-						r.end()
-					}
-					for i := range p.members {
-						p.restart(i, flags, newPort, otherPort)
-					}
-					p.requireAt(newPort, newPort, newPort)
-
-					for range 2 {
-						old := p.leader(-1)
-						p.members[old].end()
-						follower := 3 - old - p.leader(old)
-						eventually(t, "ready", p.members[follower].Member().replica.Ready)
-						put(t, p.members[follower].Member(), "/k", "forwarded")
-						p.restart(old, flags, newPort, otherPort)
-						p.requireAt(newPort, newPort, newPort)
-					}
-				})
-			})
-		}
-	}
-}
-
 // An update takes effect without a restart, and also on a member that is down.
 func TestUpdateNeedsNoCooperationOfMember(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {

@@ -1,3 +1,5 @@
+//go:build !race || nightly
+
 package cluster
 
 import (

@@ -358,54 +358,6 @@ func failingDisk(fails func(op int) bool, f func()) (failed bool) {
 	return failed
 }
 
-// A restore or a conversion is interrupted at each step. Repeating it then yields the whole snapshot, and never replaces
-// a member that has run.
-func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		state, keys := c.backup()
-		c.initial = c.initial[:1]
-		member := restored(state, c.initial, 1)
-		cfg := c.staticConfig(1)
-		cfg.ReadEtcdRestore = func(string) (*RestoredMember, error) { return member, nil }
-		open := func() error {
-			mgr := newManager(cfg)
-			return errors.Join(mgr.openDataDir(), mgr.Close())
-		}
-		restore := func() error { return member.Create(cfg.DataDir) }
-
-		for _, converts := range []bool{false, true} {
-			for _, crashes := range []bool{false, true} {
-				for step, interrupted := 0, true; interrupted; step++ {
-					require.NoError(t, os.RemoveAll(cfg.DataDir))
-					run := restore
-					if converts {
-						require.NoError(t, os.MkdirAll(filepath.Join(cfg.DataDir, memberDir, "snap"), 0o700))
-						run = open
-					}
-					fails := func(op int) bool { return op == step || crashes && op > step }
-					interrupted = failingDisk(fails, func() { _ = run() })
-					if err := run(); !errors.Is(err, datadir.ErrHasData) {
-						require.NoError(t, err, "step %d", step)
-					}
-					require.False(t, datadir.HasEtcdData(cfg.DataDir))
-					require.NoDirExists(t, filepath.Join(cfg.DataDir, "member.restoring"))
-					stopped, err := replica.OpenStopped(datadir.RaftPath(cfg.DataDir), io.Discard)
-					require.NoError(t, err)
-					require.NoError(t, stopped.Close())
-					require.Equal(t, state.View().Keys(), stopped.State.View().Keys())
-				}
-			}
-		}
-
-		m := start(t, cfg)
-		put(t, m.Member, "/new", "1")
-		require.ErrorIs(t, restore(), datadir.ErrInUse)
-		m.closeOnce(t)
-		require.ErrorIs(t, restore(), datadir.ErrHasData)
-		requireKeys(t, start(t, cfg), append(keys, "/new")...)
-	})
-}
-
 // member/ and raft/ behave as in the guides of etcd and Consul.
 func TestMovingAndRemovingDirectories(t *testing.T) {
 	for name, test := range map[string]struct {

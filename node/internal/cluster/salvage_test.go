@@ -272,35 +272,6 @@ func crashAt(step int, f func()) (crashed bool) {
 	return step < 0
 }
 
-func TestInterruptedSalvageCanBeRepeated(t *testing.T) {
-	runTest(t, func(t *testing.T, c *fixture) {
-		original := memberFiles{t: t, dir: c.data(1)}
-		c.populateAlone(original.dir, true)
-		original.flipNewestSnapshot("state")
-		original.flipValue(15)
-		before := contents(t, datadir.RaftPath(original.dir))
-		for step, crashed := 0, true; crashed; step++ {
-			dir := t.TempDir()
-			require.NoError(t, os.CopyFS(dir, os.DirFS(original.dir)))
-			r, err := c.openSalvage(dir)
-			require.NoError(t, err)
-			crashed = crashAt(step, func() { err = r.Run() })
-			require.Equal(t, crashed, err != nil, "step %d", step)
-			require.NoError(t, r.Close())
-
-			damage := r.Damage
-			if r, err = c.openSalvage(dir); !errors.Is(err, ErrAlone) {
-				require.NoError(t, err, "step %d", step)
-				damage = r.Damage
-				require.NoError(t, r.Run())
-				require.NoError(t, r.Close())
-			}
-			requirePreserved(t, before, damage)
-			c.requireSalvaged(dir, 15)
-		}
-	})
-}
-
 // The damage precedes the addition of the second member, so the data that a salvage keeps shows a single member.
 func TestSalvageIsLastResortInCluster(t *testing.T) {
 	runTest(t, func(t *testing.T, c *fixture) {

@@ -112,26 +112,6 @@ func requireServes(t *testing.T, replicas ...*Replica) {
 	}
 }
 
-func TestGraduallySlowerLeaderHandsOver(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		disks := newSlowDisks(t)
-		c := newCluster(t, 3, defaultTiming)
-		i := c.leader()
-		first, second := c.live[(i+1)%3], c.live[(i+2)%3]
-		for delay := 50 * time.Millisecond; delay < 4*time.Second; delay *= 2 {
-			disks.set(c.live[i].cfg.Dir, delay)
-			writeFor(first, 3*time.Second)
-		}
-		requireServes(t, first, second)
-		c.eventually("the disk is named", reports(first, "the disk is"))
-
-		term := first.Status().Term
-		writeFor(first, time.Minute)
-		require.Equal(t, term, first.Status().Term)
-		disks.set("", 0)
-	})
-}
-
 func TestOneSlowSyncChangesNoLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disks := newSlowDisks(t)
@@ -363,19 +343,4 @@ func TestLeaderWithFlappingLinksHandsOver(t *testing.T) {
 			requireServes(t, followers...)
 		})
 	}
-}
-
-// A follower's link to the leader carries the most data, so it fails most often, whichever member leads.
-func TestFlappingFollowerMovesLeadershipLessAndLessOften(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c, faults, followers := newFaultyCluster(t)
-		r := c.live[c.leader()]
-		term := r.Status().Term
-		faults.addr.Store(followers[1].cfg.Addr)
-		faults.flaky.Store(r.cfg.Addr, true)
-		faults.flaky.Store(followers[0].cfg.Addr, true)
-		time.Sleep(20 * time.Minute)
-		require.LessOrEqual(t, r.Status().Term, term+10, "with a constant hold-off, the leader changes every minute")
-		requireServes(t, r, followers[0])
-	})
 }

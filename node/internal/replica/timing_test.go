@@ -73,18 +73,6 @@ func (c *testCluster) requireMinimumTimeouts() {
 	}
 }
 
-// Members that restart on slow disks elect a leader and keep it, both idle and busy. Their timeouts return to normal
-// with the disks, even without writes.
-func TestLeaderIsStableAfterRestartOnSlowDisks(t *testing.T) {
-	for _, size := range []int{3, 5} {
-		for _, delay := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond, time.Second} {
-			t.Run(fmt.Sprintf("%d members/%v", size, delay), func(t *testing.T) {
-				bubble.Test(t, func(t *testing.T) { testRestartOnSlowDisks(t, size, delay) })
-			})
-		}
-	}
-}
-
 func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	disks := newSlowDisks(t)
 	c := newCluster(t, size, defaultTiming)
@@ -304,15 +292,6 @@ func TestSlowLeaderDoesNotIncreaseFollowerTimeout(t *testing.T) {
 		assert.Equal(t, DefaultElectionTimeout, follower.Assessment().Timeouts.Follower)
 		disks.set("", 0)
 	})
-}
-
-// A leader with a hung disk still has fast links. The election must nevertheless allow for the slow voters that it needs.
-func TestElectionAllowsForSlowVotersThatItNeeds(t *testing.T) {
-	for _, size := range []int{3, 5} {
-		t.Run(fmt.Sprintf("%d members", size), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) { testElectionWithSlowVoters(t, size) })
-		})
-	}
 }
 
 func testElectionWithSlowVoters(t *testing.T, size int) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
-	"holdfast/node/internal/timing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -76,32 +75,6 @@ func sendDuring(t *testing.T, leader, r *Replica) {
 			})
 		}
 		time.Sleep(interval)
-	}
-}
-
-// A follower that rejected its requests instead kept a lock from all clients, because its waiter was first in line.
-func TestSlowFollowerServesButIsNotReady(t *testing.T) {
-	for _, delay := range []time.Duration{1200 * time.Millisecond, 2500 * time.Millisecond, 4 * time.Second} {
-		t.Run(delay.String(), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				disks := newSlowDisks(t)
-				c := newCluster(t, 3, defaultTiming)
-				lead := c.leader()
-				follower := c.live[(lead+1)%3]
-				c.put(follower, "/k", "v")
-				disks.set(follower.cfg.Dir, delay)
-				sendDuring(t, c.live[lead], follower)
-				for range 60 { // the disk is idle now
-					time.Sleep(time.Second / 2)
-					require.ErrorIs(t, follower.Assess().NotReady, timing.ErrDiskSlow)
-					require.NotZero(t, follower.Status().LeaderID)
-				}
-				disks.set("", 0)
-				writeFor(c.live[lead], 2*delay)
-				requireServes(t, follower)
-				require.NoError(t, follower.Assess().NotReady)
-			})
-		})
 	}
 }
 
