@@ -18,7 +18,7 @@ import (
 )
 
 // networks are the implementations of Network that all tests in this file run on, each with an
-// address to listen at. The tag "gate" adds TCP.
+// address to listen at. tcp_test.go adds TCP.
 var networks = map[string]func() (Network, string){
 	"memory": func() (Network, string) { return transporttest.NewMemory().Host("n1"), ":0" },
 }

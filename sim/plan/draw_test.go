@@ -41,7 +41,8 @@ func TestDrawnPlansAndFaultsAreValid(t *testing.T) {
 	})
 }
 
-func TestEveryActionAndParameterHasIntensity(t *testing.T) {
+// drawParameters panics for an action that it does not list.
+func TestEveryActionIsListedAndEveryParameterIsDrawn(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	drawn := map[string]bool{}
 	for _, spec := range fault.Specs() {

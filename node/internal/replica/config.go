@@ -40,7 +40,8 @@ const (
 	DefaultSnapshotCheck = time.Second
 )
 
-// Options is the part of a [Config] that the layers above package cluster choose. All fields have defaults.
+// Options is the part of a [Config] that the layers above package cluster choose. All fields have defaults. Package node
+// sets ListLocation, Backup and Meter itself, and adds its own warnings to Warnings.
 type Options struct {
 	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
 	// of the timeout. ElectionTimeout is a minimum, which grows while the disk, the CPU or the network is slow.
