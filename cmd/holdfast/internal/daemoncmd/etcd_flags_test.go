@@ -122,6 +122,18 @@ func TestEtcdAPIFlagsSetOptions(t *testing.T) {
 	assert.Equal(t, mvcc.MaxRequestBytes, withEnoughMemory.RequestBytes)
 }
 
+func TestGenerousEtcdLimitsSelectMaximums(t *testing.T) {
+	const largest = "=18446744073709551615"
+	o := optionsOf(t, "--max-request-bytes"+largest, "--max-txn-ops"+largest, "--max-concurrent-streams"+largest,
+		"--max-learners"+largest, "--auth-token-ttl"+largest, "--quota-backend-bytes"+largest)
+	assert.Equal(t, mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}, o.V3Limits)
+	assert.Zero(t, o.V3.MaxStreams)
+	assert.Equal(t, new(maxLearners), o.MaxLearners)
+	assert.Equal(t, node.MaxLoginTimeout, o.LoginTimeout)
+	assert.EqualValues(t, kernel.MaxQuotaBytes, o.QuotaBytes)
+	assert.Equal(t, node.MaxLoginTimeout, optionsOf(t, "--auth-token=jwt,priv-key=k,ttl=876000h").LoginTimeout)
+}
+
 // Empty and zero values select the defaults, as in etcd.
 func TestEmptyEtcdFlagsSelectDefaults(t *testing.T) {
 	args := []string{

@@ -52,7 +52,7 @@ func apiFlags(b flagBuilder) []cli.Flag {
 func (p *optionParser) apiOptions(o *Options) {
 	o.V3Limits = mvcc.Limits{
 		RequestBytes: p.requestBytes(),
-		TxnOps:       int(p.boundedNumber("max-txn-ops", mvcc.MaxTxnOps)),
+		TxnOps:       int(p.upperBound("max-txn-ops", mvcc.MaxTxnOps)),
 	}
 	o.V3 = etcdv3.Config{
 		ProgressInterval: p.optionalDuration("watch-progress-notify-interval", etcdv3.MinProgressInterval),
@@ -62,9 +62,9 @@ func (p *optionParser) apiOptions(o *Options) {
 		PingTimeout:      p.optionalDuration("grpc-keepalive-timeout", 0),
 	}
 	o.LoginTimeout = p.loginTimeout()
-	o.BcryptCost = int(p.boundedNumber("bcrypt-cost", auth.MaxBcryptCost))
+	o.BcryptCost = p.bcryptCost()
 	if p.cmd.IsSet("max-learners") {
-		o.MaxLearners = new(int(p.boundedNumber("max-learners", maxLearners)))
+		o.MaxLearners = new(int(p.upperBound("max-learners", maxLearners)))
 	}
 	if !p.cmd.Bool("enable-grpc-gateway") {
 		o.DisabledPaths = append(o.DisabledPaths, "/v3")
@@ -87,17 +87,36 @@ func (p *optionParser) httpOnlyPaths() []string {
 	return paths
 }
 
-// boundedNumber returns the value of a numeric flag, or 0 if the flag is not set.
-func (p *optionParser) boundedNumber(flag string, limit uint64) uint64 {
+// upperBound returns the value of a numeric flag that only permits something, or 0 if the flag is not set. A value
+// above maximum is lowered, because etcd's configurations often permit far more than their clients use.
+func (p *optionParser) upperBound(flag string, maximum uint64) uint64 {
 	if !p.cmd.IsSet(flag) {
 		return 0
 	}
 	n := p.cmd.Uint64(flag)
-	if n > limit {
-		p.fail(flag, fmt.Sprintf("Holdfast supports at most %d", limit), "use a smaller value")
-		return limit
+	if n > maximum {
+		p.warnLowered(flag, maximum)
+		return maximum
 	}
 	return n
+}
+
+func (p *optionParser) warnLowered(flag string, maximum any) {
+	p.warn("--%s is lowered to its maximum, %v", flag, maximum)
+}
+
+// bcryptCost returns 0 if the flag is not set. A high cost is rejected, because lowering it would weaken the hashes.
+func (p *optionParser) bcryptCost() int {
+	const flag = "bcrypt-cost"
+	if !p.cmd.IsSet(flag) {
+		return 0
+	}
+	cost := p.cmd.Uint64(flag)
+	if cost > auth.MaxBcryptCost {
+		p.fail(flag, fmt.Sprintf("Holdfast supports at most %d", auth.MaxBcryptCost), "use a smaller value")
+		return 0
+	}
+	return int(cost)
 }
 
 // requestBytes parses --max-request-bytes. It returns 0 if the flag is not set.
@@ -112,14 +131,14 @@ func (p *optionParser) requestBytes() int {
 	case err != nil:
 		p.fail(flag, "invalid size", "use a value such as 8MiB, or a number of bytes")
 	case bytes > mvcc.MaxRequestBytes:
-		p.fail(flag, "Holdfast supports requests of at most "+humanize.IBytes(mvcc.MaxRequestBytes),
-			fmt.Sprintf("use %d or less", mvcc.MaxRequestBytes))
+		p.warnLowered(flag, humanize.IBytes(mvcc.MaxRequestBytes))
+		return mvcc.MaxRequestBytes
 	}
 	return int(bytes)
 }
 
 func (p *optionParser) maxStreams() uint32 {
-	streams := p.boundedNumber("max-concurrent-streams", math.MaxUint32)
+	streams := p.upperBound("max-concurrent-streams", math.MaxUint32)
 	if streams == math.MaxUint32 { // etcd's default, which generated configurations repeat
 		return 0
 	}
@@ -147,7 +166,7 @@ func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time
 // loginTimeout parses --auth-token-ttl and --auth-token, whose form is TYPE,OPTION=VALUE,...
 func (p *optionParser) loginTimeout() time.Duration {
 	const flag = "auth-token"
-	seconds := p.boundedNumber("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))
+	seconds := p.upperBound("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))
 	timeout := time.Duration(seconds) * time.Second
 	kind, list, _ := strings.Cut(p.cmd.String(flag), ",")
 	if kind == "simple" || kind == "" {
@@ -166,9 +185,10 @@ func (p *optionParser) loginTimeout() time.Duration {
 		return timeout
 	}
 	timeout, err := time.ParseDuration(options["ttl"])
-	if err != nil || timeout <= 0 || timeout > node.MaxLoginTimeout {
+	if err != nil || timeout <= 0 {
 		p.fail(flag, "invalid ttl", "use a value such as ttl=10m")
 	}
+	timeout = min(timeout, node.MaxLoginTimeout) // the warning shows the result
 	p.warn(
 		"--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires",
 		timeout)

@@ -52,6 +52,10 @@ func (p *optionParser) quota() int64 {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n < 0 {
 		return kernel.MaxQuotaBytes
 	}
+	if bytes, err := parseSize(text); err == nil && bytes > kernel.MaxQuotaBytes {
+		p.warnLowered(kernel.SettingQuota, humanize.IBytes(kernel.MaxQuotaBytes))
+		return kernel.MaxQuotaBytes
+	}
 	bytes, err := ParseQuota(text)
 	if err != nil {
 		p.fail(kernel.SettingQuota, err.Error(), QuotaAdvice)

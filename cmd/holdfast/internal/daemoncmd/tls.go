@@ -68,7 +68,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 		o.AutoTLS = false
 	}
 	if o.AutoTLS {
-		years := max(p.boundedNumber("self-signed-cert-validity", maxAutoTLSYears), 1)
+		years := max(p.upperBound("self-signed-cert-validity", maxAutoTLSYears), 1)
 		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
 	}
 	if o.CertificateUsers && !usesTLS {
