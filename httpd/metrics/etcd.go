@@ -49,7 +49,7 @@ var etcdNodeFamilies = []family{
 		func(s *scrape) uint64 { return s.http.Checks[httpd.Check{Path: "/health"}].Failed }),
 	{
 		name:   "etcd_server_healthcheck",
-		help:   "1 if a check of /livez or /readyz passed when it last ran, otherwise 0.",
+		help:   "Whether a check of /livez or /readyz passed when it last ran (1) or not (0).",
 		kind:   prometheus.GaugeValue,
 		labels: []string{"type", "name"},
 		collect: func(s *scrape, emit emit) {
@@ -78,9 +78,9 @@ var etcdServerFamilies = []family{
 			return strings.Join(parts[:min(len(parts), 2)], ".")
 		}),
 	alias("etcd_server_has_leader", raftFamilies, "holdfast_raft_has_leader"),
-	flagGauge("etcd_server_is_leader", "1 if this member is the leader, otherwise 0.",
+	flagGauge("etcd_server_is_leader", "Whether this member is the leader (1) or not (0).",
 		func(s *scrape) bool { return s.member.State == "leader" }),
-	flagGauge("etcd_server_is_learner", "1 if this member is a learner, otherwise 0.", func(s *scrape) bool { return s.isLearner }),
+	flagGauge("etcd_server_is_learner", "Whether this member is a learner (1) or not (0).", func(s *scrape) bool { return s.isLearner }),
 	alias("etcd_server_leader_changes_seen_total", raftFamilies, "holdfast_raft_leader_changes_total"),
 	counter("etcd_server_learner_promote_successes", "Number of learners promoted through this member.",
 		func(s *scrape) uint64 { return s.http.Promotions }),
@@ -119,7 +119,7 @@ var etcdServerFamilies = []family{
 	counter("etcd_server_heartbeat_send_failures_total",
 		"Number of this member's heartbeats that took more than two heartbeat intervals.",
 		func(s *scrape) uint64 { return s.member.LateHeartbeats }),
-	flagGauge("etcd_server_snapshot_apply_in_progress_total", "1 while a snapshot from the leader is being installed, otherwise 0.",
+	flagGauge("etcd_server_snapshot_apply_in_progress_total", "Whether a snapshot from the leader is being installed (1) or not (0).",
 		func(s *scrape) bool { return s.member.Installing }),
 	gauge("etcd_debugging_auth_revision", "Revision of the users and roles.",
 		func(s *scrape) uint64 { return s.member.AccessRevision + 1 }), // etcd counts from 1
@@ -289,7 +289,7 @@ func transfers(prefix, phrase, label string, read func(p *node.PeerMetrics) node
 var etcdPeerFamilies = slices.Concat([]family{
 	{
 		name:   "etcd_network_known_peers",
-		help:   "1 for each member of the cluster, including this one.",
+		help:   "Members of the cluster, including this one. Always 1.",
 		kind:   prometheus.GaugeValue,
 		labels: []string{"Local", "Remote"},
 		collect: func(s *scrape, emit emit) {
@@ -300,7 +300,7 @@ var etcdPeerFamilies = slices.Concat([]family{
 			}
 		},
 	},
-	byPair("etcd_network_active_peers", "1 if there is a working link to the member, otherwise 0.", prometheus.GaugeValue,
+	byPair("etcd_network_active_peers", "Whether there is a working link to the member (1) or not (0).", prometheus.GaugeValue,
 		func(p *node.PeerMetrics) float64 { return boolValue(p.Link.Connected) }),
 	byPair("etcd_network_disconnected_peers_total", "Number of times that the last link to the member was closed.",
 		prometheus.CounterValue, func(p *node.PeerMetrics) float64 { return float64(p.Link.Disconnects) }),

@@ -42,7 +42,7 @@ func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
 			require.NotEmpty(t, parsed[own.name].GetMetric(), own.name)
 		}
 		for name, one := range parsed {
-			assert.NotEmpty(t, one.GetHelp(), name)
+			assert.Regexp(t, `^[A-Za-z]`, one.GetHelp(), "%s: a script that searches for NAME 1 must not find the help text", name)
 			assert.Contains(t, body, "\n# TYPE "+name+" "+strings.ToLower(one.GetType().String())+"\n")
 			assert.NotEqual(t, dto.MetricType_UNTYPED, one.GetType(), name)
 			if !strings.HasPrefix(name, "etcd_") { // etcd determines their names and types

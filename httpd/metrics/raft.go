@@ -16,18 +16,18 @@ var raftFamilies = []family{
 		},
 	},
 	{
-		name: "holdfast_raft_has_leader", help: "1 if this member has a leader, otherwise 0.", kind: prometheus.GaugeValue,
+		name: "holdfast_raft_has_leader", help: "Whether this member has a leader (1) or not (0).", kind: prometheus.GaugeValue,
 		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.LeaderID != 0)) },
 	},
 	{
 		name:    "holdfast_ready",
-		help:    "1 if this member is ready to serve clients, otherwise 0.",
+		help:    "Whether this member is ready to serve clients (1) or not (0).",
 		kind:    prometheus.GaugeValue,
 		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Ready && s.member.NotReady == nil)) },
 	},
 	{
 		name:    "holdfast_diverged",
-		help:    "1 if members' state hashes differ and no hash is shared by a majority, otherwise 0.",
+		help:    "Whether members' state hashes differ without a majority for any hash (1) or not (0).",
 		kind:    prometheus.GaugeValue,
 		collect: func(s *scrape, emit emit) { emit(boolValue(s.member.Diverged)) },
 	},

@@ -31,7 +31,7 @@ var storeFamilies = slices.Concat([]family{
 		func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Capacity) }),
 	{
 		name:   "holdfast_member_too_small",
-		help:   "1 if a member cannot hold the quota, and the data has reached 80% of what it can hold, otherwise 0.",
+		help:   "Whether the data has reached 80% of the capacity of a member that cannot hold the quota (1) or not (0).",
 		kind:   prometheus.GaugeValue,
 		labels: []string{"peer", "peer_id", "resource"},
 		collect: func(s *scrape, emit emit) {
