@@ -41,7 +41,10 @@ const (
 )
 
 var (
-	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join --endpoints URL ADDRESS' with the new node's client URL and this member's peer address")
+	errNoGossip = errors.New("this node was started without --client or --server, so it is a member of a static cluster, " +
+		"which does not use gossip; to join another cluster, restart it with one of these flags and a new --data-dir; " +
+		"to add a server to this cluster, run 'holdfast member add', " +
+		"or 'holdfast join --endpoints URL ADDRESS' with the new node's client URL and this member's peer address")
 	errNotAdded = errors.New("the server was not added")
 )
 

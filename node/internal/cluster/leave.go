@@ -23,8 +23,8 @@ var (
 	ErrStillMember = errors.New("this server is stopping but remains a member")
 	// ErrNoNode means that no node has the given name.
 	ErrNoNode = errors.New("no node found")
-	// ErrAlive means that the target of ForceLeave is still responding.
-	ErrAlive = errors.New("the node is alive")
+	// ErrAlive means that a node responds at the address of ForceLeave's target.
+	ErrAlive = errors.New("its address still responds")
 )
 
 const (
@@ -188,7 +188,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
 			len(matches), name, matches[0].PeerAddr, matches[1].PeerAddr))
 	case mgr.isResponding(ctx, &matches[0], nodes, local):
-		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave --endpoints URL' with its client URL", ErrAlive, matches[0].label())
+		return aliveError(&matches[0])
 	case ctx.Err() != nil: // a canceled query does not show that the node is down
 		return fmt.Errorf("remove %s: %w (%w)", matches[0].label(), replica.ErrTimeout, ctx.Err())
 	}
@@ -208,6 +208,15 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		mgr.gossip.Forget(target.PeerAddr)
 	}
 	return nil
+}
+
+// aliveError explains how to remove a node whose address responds. The response may come from another node.
+func aliveError(target *Node) error {
+	advice := "run 'holdfast leave --endpoints URL' with its client URL"
+	if target.Member != 0 {
+		advice += fmt.Sprintf(", or 'holdfast member remove %s' if another node now has its address", formatID(target.Member))
+	}
+	return fmt.Errorf("cannot remove %s: %w; %s", target.label(), ErrAlive, advice)
 }
 
 // matchNodes returns the nodes that have name as their name, address or member ID. If any of them are members, it
