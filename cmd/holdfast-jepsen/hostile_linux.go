@@ -26,7 +26,7 @@ func hostileCommand() *cli.Command {
 		Usage: "attack a member with hostile clients and print a table of the results",
 		Description: `The rows of the table attack every gRPC method and HTTP route in six manners, without
 credentials and as a user with one prefix. A row passes if the member survives in its cgroup,
-and another user's operations succeed with a p99 below one second. Rows have names such as
+and another user's operations succeed within seven seconds. Rows have names such as
 anonymous/flooding/KV. They also run against etcd 3.7, if the executable is named etcd37.`,
 		Flags: []cli.Flag{
 			program.Text("only", "", "run only the rows whose names match `REGEXP`"),

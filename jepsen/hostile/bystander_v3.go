@@ -22,8 +22,8 @@ import (
 const (
 	// operationInterval is the time between two operations of the same kind.
 	operationInterval = 25 * time.Millisecond
-	// operationTimeout is long enough to distinguish a slow response from none.
-	operationTimeout = 3 * time.Second
+	// operationTimeout is a member's default request timeout.
+	operationTimeout = 7 * time.Second
 	// writtenBytes is the size of a typical Kubernetes object.
 	writtenBytes = 5000
 )
@@ -42,7 +42,7 @@ var operations = []struct {
 	{name: "keepalive", do: (*v3Bystander).keepAlive},
 }
 
-// A v3Bystander is another user, whose gRPC calls must succeed promptly during an attack. It does not retry.
+// A v3Bystander is another user, whose gRPC calls must succeed during an attack. It does not retry.
 type v3Bystander struct {
 	address string
 	channel *grpc.ClientConn

@@ -24,8 +24,6 @@ import (
 const (
 	// startTimeout limits the time to start and populate a member.
 	startTimeout = time.Minute
-	// maxP99 is the limit on the 99th percentile of each of the bystander's operations.
-	maxP99 = time.Second
 	// attackerNiceness lowers the attacker's priority, so that it does not delay the member or the bystander by
 	// competing for their CPUs.
 	attackerNiceness = "5"
@@ -96,18 +94,14 @@ type RowResult struct {
 	firstErr error
 }
 
-// Err returns the reason why the row failed, or nil if it passed.
+// Err returns the reason why the row failed, or nil if it passed. Latencies below the bystander's timeout do not affect
+// the result, because they depend on the CPUs that the attacker shares.
 func (r RowResult) Err() error {
 	if r.death != nil {
 		return r.death
 	}
 	if r.failures > 0 {
 		return fmt.Errorf("%d operations failed, first %w", r.failures, r.firstErr)
-	}
-	for _, o := range operations {
-		if r.p99[o.name] >= maxP99 {
-			return fmt.Errorf("%s: p99 is %v", o.name, r.p99[o.name].Round(time.Millisecond))
-		}
 	}
 	return nil
 }

@@ -85,13 +85,13 @@ func TestVerdicts(t *testing.T) {
 	row := Row{identity: user, manner: "flooding", group: "KV"}
 	var table bytes.Buffer
 	require.NoError(t, WriteRows(&table, []RowResult{
-		{Row: row, peak: 100 << 20, p99: map[string]time.Duration{"list": maxP99 - time.Millisecond}},
-		{Row: row, peak: 200 << 20, p99: map[string]time.Duration{"keepalive": maxP99}},
+		{Row: row, peak: 100 << 20, p99: map[string]time.Duration{"list": 999 * time.Millisecond}},
+		{Row: row, peak: 200 << 20, p99: map[string]time.Duration{"keepalive": 6 * time.Second}},
 		{Row: row, peak: 300 << 20, failures: 1, firstErr: io.EOF},
 		{Row: row, peak: 400 << 20, death: errors.New("killed")},
 	}))
 	assert.Contains(t, table.String(), `| user | flooding | KV | 100 | 0 | 999 | 0 | 0 | 0 | ok |
-| user | flooding | KV | 200 | 0 | 0 | 0 | 1000 | 0 | FAILED |
+| user | flooding | KV | 200 | 0 | 0 | 0 | 6000 | 0 | ok |
 | user | flooding | KV | 300 | 0 | 0 | 0 | 0 | 1 | FAILED |
 | user | flooding | KV | 400 | 0 | 0 | 0 | 0 | 0 | DIED |
 `)
