@@ -31,7 +31,10 @@ var (
 	aboveEtcd = Threshold{MaxRatio: 1.6}
 )
 
-var storeLimits = largeStoreLimits{peak: belowEtcd, usage: nearEtcd, recovery: aboveEtcd, backup: aboveEtcd}
+// restartLimit allows for verifying all data and loading it into memory, whereas etcd maps its database file.
+var restartLimit = Threshold{MaxRatio: 3}
+
+var storeLimits = largeStoreLimits{peak: belowEtcd, usage: nearEtcd, restart: restartLimit, replacement: aboveEtcd, backup: aboveEtcd}
 
 // The delays of the latency/ benchmarks.
 var (
@@ -92,7 +95,12 @@ var benchmarks = slices.Concat(
 
 		{name: "cluster/idle", against: anyEtcd, run: idleCost},
 
-		largeBenchmark("kubernetes", kubernetes(kubernetesLimits{usage: nearEtcd, slowest: belowEtcd, recovery: aboveEtcd})),
+		largeBenchmark("kubernetes", kubernetes(kubernetesLimits{
+			usage:       nearEtcd,
+			slowest:     belowEtcd,
+			restart:     restartLimit,
+			replacement: aboveEtcd,
+		})),
 		largeBenchmark("store", largeStore(1, storeLimits)),
 		largeBenchmark("cluster", largeStore(3, storeLimits)),
 		largeBenchmark("old-revision", oldRevision(belowEtcd)),

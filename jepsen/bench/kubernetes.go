@@ -26,9 +26,10 @@ const (
 
 // kubernetesLimits holds the thresholds of kubernetes.
 type kubernetesLimits struct {
-	usage    Threshold // CPU time, disk writes and memory
-	slowest  Threshold // the slowest update
-	recovery Threshold // the restart and the replacement
+	usage       Threshold // CPU time, disk writes and memory
+	slowest     Threshold // the slowest update
+	restart     Threshold // the restart of all members
+	replacement Threshold // the replacement of a member
 }
 
 // kubernetes runs three members through the load of a Kubernetes cluster, a restart and the replacement of a member.
@@ -40,8 +41,8 @@ func kubernetes(limits kubernetesLimits) func(context.Context, *runner) error {
 			slowest     = r.row("slowest update", "ms", limits.slowest)
 			disk        = r.row("disk writes", diskUnit, limits.usage)
 			peak        = r.row("peak memory", "bytes/live byte", limits.usage)
-			restart     = r.row("restart to first write", "s", limits.recovery)
-			replacement = r.replacementRows(limits.recovery)
+			restart     = r.row("restart to first write", "s", limits.restart)
+			replacement = r.replacementRows(limits.replacement)
 		)
 		objects := r.Sizes.Objects
 		perRound := max(1, objects*percentPerRound/100)

@@ -26,10 +26,11 @@ const (
 
 // largeStoreLimits holds the thresholds of largeStore.
 type largeStoreLimits struct {
-	usage    Threshold // CPU time, disk writes, and memory after the restart
-	peak     Threshold // memory while overwriting
-	recovery Threshold // the restart, and the replacement of a member
-	backup   Threshold // downloading, saving and restoring a snapshot
+	usage       Threshold // CPU time, disk writes, and memory after the restart
+	peak        Threshold // memory while overwriting
+	restart     Threshold // the restart of all members
+	replacement Threshold // the replacement of a member
+	backup      Threshold // downloading, saving and restoring a snapshot
 }
 
 // largeStore overwrites a large store twice, restarts it, replaces a member if it has several, backs it up and restores it.
@@ -41,7 +42,7 @@ func largeStore(members int, limits largeStoreLimits) func(context.Context, *run
 			cpu            = r.row("overwriting an object", "CPU ms", limits.usage)
 			disk           = r.row("disk writes", diskUnit, limits.usage)
 			peak           = r.row("peak memory while overwriting", memoryUnit, limits.peak)
-			restart        = r.row("restart to first write", "s", limits.recovery)
+			restart        = r.row("restart to first write", "s", limits.restart)
 			snapshot       = r.row("downloading a snapshot", "s", limits.backup)
 			save           = r.row("saving a backup", "s", limits.backup)
 			restore        = r.row("restore to first write", "s", limits.backup)
@@ -54,7 +55,7 @@ func largeStore(members int, limits largeStoreLimits) func(context.Context, *run
 		var replacement replacementRows
 		if members > 1 {
 			objects /= 2
-			replacement = r.replacementRows(limits.recovery)
+			replacement = r.replacementRows(limits.replacement)
 		}
 		perCompaction := max(1, objects/compactionsPerPass)
 		writes := overwritePasses * compactionsPerPass * perCompaction
