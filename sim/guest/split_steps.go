@@ -372,8 +372,24 @@ func (d *splitDrill) expectNoRival(h, winner *host) {
 	description := "expect " + h.dir + " not to serve an empty store"
 	d.interruptibleStep(description, func() {
 		time.Sleep(meetingTime)
-		await(description, func() bool { return h.put(winner.key, true /* mustExist */) != fasthttp.StatusNotFound })
+		await(description, func() bool {
+			// An interruption can come after a server has had its former member removed, and before it has joined. If it
+			// then bootstraps while the others are down, nothing relates it to them; see docs/reference/guarantees.md.
+			if d.interrupted > 0 && d.servers && winner.hasRemoved(h) {
+				return true
+			}
+			return h.put(winner.key, true /* mustExist */) != fasthttp.StatusNotFound
+		})
 	})
+}
+
+// hasRemoved reports whether h is running as a member of a cluster that no longer has a member with the name of former.
+func (h *host) hasRemoved(former *host) bool {
+	m := h.server.Member()
+	if m == nil || !m.WaitReady(0) {
+		return false
+	}
+	return !slices.ContainsFunc(m.Applied().Members, func(k kernel.Member) bool { return k.Name == former.name })
 }
 
 // expectAtMostOne checks for the given time that no two of the hosts serve.
