@@ -20,6 +20,7 @@ alerts: ## check and test the Prometheus alerting rules (needs promtool)
 
 packages: alerts dist ## build and check the packages, including the alerting rules (about 10 minutes)
 	.ci/package/check '$(VERSION)'
+	.ci/package/emulate
 
 # PREVIOUS is the latest release before this commit. Until there is one, it is a commit with the formats of 0.1.0.
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo fe6893b1)
