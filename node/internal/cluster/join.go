@@ -42,7 +42,7 @@ const (
 
 var (
 	errNoGossip = errors.New("this node was started without --client or --server, so it is a member of a static cluster, " +
-		"which does not use gossip; to join another cluster, restart it with one of these flags and a new --data-dir; " +
+		"which does not use gossip; if that was a mistake and it is the only member, restart it with one of these flags and a new --data-dir; " +
 		"to add a server to this cluster, run 'holdfast member add', " +
 		"or 'holdfast join --endpoints URL ADDRESS' with the new node's client URL and this member's peer address")
 	errNotAdded = errors.New("the server was not added")

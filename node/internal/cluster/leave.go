@@ -188,7 +188,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
 			len(matches), name, matches[0].PeerAddr, matches[1].PeerAddr))
 	case mgr.isResponding(ctx, &matches[0], nodes, local):
-		return aliveError(&matches[0])
+		return aliveError(&matches[0], mgr.isKnownMember(matches[0].Member, local))
 	case ctx.Err() != nil: // a canceled query does not show that the node is down
 		return fmt.Errorf("remove %s: %w (%w)", matches[0].label(), replica.ErrTimeout, ctx.Err())
 	}
@@ -211,10 +211,11 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 }
 
 // aliveError explains how to remove a node whose address responds. The response may come from another node.
-func aliveError(target *Node) error {
+func aliveError(target *Node, isMember bool) error {
 	advice := "run 'holdfast leave --endpoints URL' with its client URL"
-	if target.Member != 0 {
-		advice += fmt.Sprintf(", or 'holdfast member remove %s' if another node now has its address", formatID(target.Member))
+	if isMember {
+		advice = fmt.Sprintf("if another node now has that address, run 'holdfast member remove %s'; otherwise, %s",
+			formatID(target.Member), advice)
 	}
 	return fmt.Errorf("cannot remove %s: %w; %s", target.label(), ErrAlive, advice)
 }
