@@ -167,9 +167,6 @@ func (sn *Snapshot) Index() tree.Index { return sn.index }
 // Access returns the users and roles in the snapshot. The caller must not modify them.
 func (sn *Snapshot) Access() *access.Access { return sn.access }
 
-// LiveBytes returns the size of the keys and leases, as the quota counts it.
-func (sn *Snapshot) LiveBytes() int64 { return sn.tree.Size() + sn.v3.size() }
-
 // Contents counts the data in a snapshot, so that a user can see what a restore would overwrite.
 type Contents struct {
 	Nodes   uint64 // v2 keys and directories, including hidden ones, and v3 keys

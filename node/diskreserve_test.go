@@ -72,13 +72,6 @@ func TestSmallBackupsMayUseDiskReserve(t *testing.T) {
 		snapshot, err := m.Snapshot(node.Embedder(), 0)
 		require.NoError(t, err)
 		defer snapshot.Close()
-		t.Setenv("TMPDIR", backups) // on the same file system
-		scratch, grow, err := snapshot.CreateScratch()
-		require.NoError(t, err)
-		defer scratch.Close()
-		assert.NoError(t, grow(1<<20))
-		assert.ErrorIs(t, grow(hugeBytes(t)), node.ErrNoSpace)
-
 		var archive bytes.Buffer
 		require.NoError(t, snapshot.WriteArchive(&archive))
 		restore, err := m.BeginRestore(node.Embedder())

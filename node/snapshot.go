@@ -20,13 +20,9 @@ import (
 	"holdfast/wal/durable"
 )
 
-const (
-	// MaxSnapshots limits how many results of [Member.Snapshot] may be open concurrently. Each retains a version of the
-	// store in memory.
-	MaxSnapshots = 2
-	// scratchFactor is the most disk space that a converted snapshot is assumed to need per byte of data.
-	scratchFactor = 2
-)
+// MaxSnapshots limits how many results of [Member.Snapshot] may be open concurrently. Each retains a version of the
+// store in memory.
+const MaxSnapshots = 2
 
 // Errors returned by snapshots and restores. They leave the store unchanged.
 var (
@@ -39,9 +35,6 @@ var (
 type Snapshot struct {
 	*replica.ExportedSnapshot
 	meta    archive.Meta
-	dir     string // for temporary files
-	disk    *DiskReserve
-	scratch *replica.BackupSpace // nil until CreateScratch is called
 	stopped <-chan struct{}
 	release func()
 }
@@ -66,8 +59,6 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	s := &Snapshot{
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
-		dir:              filepath.Dir(m.upload.path),
-		disk:             m.Disk(),
 		stopped:          m.Stopped(),
 		release: sync.OnceFunc(func() {
 			m.downloadTime.ObserveDuration(time.Since(opened))
@@ -83,36 +74,9 @@ func (s *Snapshot) WriteArchive(w io.Writer) error {
 	return archive.Write(w, s.Snapshot, s.meta, s.stopped)
 }
 
-// CreateScratch returns a file without a name, in which the state can be converted to another format. It is in the data
-// directory or, if that lacks the disk space, in the system's temporary directory. Otherwise the error wraps ErrNoSpace.
-// The caller must call grow before it adds that many bytes to the file, and stop if grow fails. A snapshot supports
-// only one such file.
-func (s *Snapshot) CreateScratch() (file *os.File, grow func(bytes int64) error, err error) {
-	needed := scratchFactor * s.LiveBytes()
-	dir := s.dir
-	if s.disk.Fits(dir, needed) != nil && replica.HasFreeSpace(os.TempDir(), needed) {
-		dir = os.TempDir()
-	}
-	s.scratch = s.disk.BeginBackup(dir, nil /* earlier */)
-	if err := s.scratch.Fits(needed); err != nil {
-		return nil, nil, fmt.Errorf(`converting the snapshot needs %d MiB: %w; or use "holdfast snapshot save", which needs none`,
-			needed>>20+1, err)
-	}
-	if file, err = os.CreateTemp(dir, "scratch-"); err != nil {
-		return nil, nil, fmt.Errorf("create temporary file: %w", err)
-	}
-	if err := os.Remove(file.Name()); err != nil {
-		return nil, nil, errors.Join(err, file.Close())
-	}
-	return file, s.scratch.Grow, nil
-}
-
 // Close releases the state. It may be called more than once.
 func (s *Snapshot) Close() error {
 	s.ExportedSnapshot = nil
-	if s.scratch != nil {
-		s.scratch.Release()
-	}
 	s.release()
 	return nil
 }

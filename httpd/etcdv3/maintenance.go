@@ -174,7 +174,7 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	return nil
 }
 
-// blobWriter sends each write as a SnapshotResponse.
+// blobWriter sends each write as SnapshotResponses of at most pieceBytes, because clients limit the size of a message.
 type blobWriter struct {
 	call    *call
 	version string
@@ -183,14 +183,18 @@ type blobWriter struct {
 
 // Write implements io.Writer.
 func (w *blobWriter) Write(p []byte) (int, error) {
-	select {
-	case <-w.call.conn.Stopping():
-		w.err = node.ErrStopped
-	default:
-		w.err = w.call.sendProto(&pb.SnapshotResponse{Blob: p, Version: w.version})
+	sent := 0
+	for blob := range slices.Chunk(p, pieceBytes) {
+		select {
+		case <-w.call.conn.Stopping():
+			w.err = node.ErrStopped
+		default:
+			w.err = w.call.sendProto(&pb.SnapshotResponse{Blob: blob, Version: w.version})
+		}
+		if w.err != nil {
+			return sent, w.err
+		}
+		sent += len(blob)
 	}
-	if w.err != nil {
-		return 0, w.err
-	}
-	return len(p), nil
+	return sent, nil
 }

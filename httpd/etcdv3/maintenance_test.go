@@ -29,6 +29,7 @@ func (m *member) saveSnapshot(ctx context.Context) (file []byte) {
 	require.NoError(m.t, err)
 	for r, err := stream.Recv(); !errors.Is(err, io.EOF); r, err = stream.Recv() {
 		require.NoError(m.t, err)
+		require.LessOrEqual(m.t, len(r.Blob), pieceBytes)
 		file = append(file, r.Blob...)
 	}
 	return file
@@ -192,5 +193,18 @@ func TestEmptyStoreHasPositiveSize(t *testing.T) {
 		r, err := startMember(t, httpd.Limits{}).Status(t.Context(), new(pb.StatusRequest))
 		require.NoError(t, err)
 		assert.Positive(t, r.DbSize)
+	})
+}
+
+func TestLargeWriteOfSnapshotIsSentInPieces(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		file := bytes.Repeat([]byte("data "), pieceBytes)
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
+			api.WriteSnapshot = func(_ context.Context, w io.Writer, _ *node.Snapshot) error {
+				_, err := w.Write(file)
+				return err
+			}
+		})[0]
+		assert.Equal(t, file, m.saveSnapshot(t.Context()))
 	})
 }

@@ -234,15 +234,6 @@ func (b *BackupSpace) Fits(bytes int64) error {
 	return b.reserve.FitsBackup(b.dir, bytes, func() int64 { return b.earlier() + b.written })
 }
 
-// Grow is like [BackupSpace.Fits], but for a write that is about to happen.
-func (b *BackupSpace) Grow(bytes int64) error {
-	if err := b.Fits(bytes); err != nil {
-		return err
-	}
-	b.add(bytes)
-	return nil
-}
-
 func (b *BackupSpace) add(bytes int64) {
 	b.written += bytes
 	if b.shared {

@@ -45,7 +45,7 @@ func TestUnfinishedBackupCausesNoShortage(t *testing.T) {
 		disk := newCluster(t, 1, nil).live[0].disk
 		const huge = 1 << 55
 		space := disk.BeginBackup(disk.cfg.Dir, nil)
-		require.ErrorIs(t, space.Grow(huge), ErrNoSpace)
+		require.ErrorIs(t, space.Fits(huge), ErrNoSpace)
 		space.add(huge)
 		assert.NoError(t, disk.Fits(disk.cfg.Dir, huge))
 		assert.ErrorIs(t, space.Fits(huge), ErrNoSpace, "backups are limited by the actual free space")

@@ -11,11 +11,7 @@ import (
 
 // writeEtcdSnapshot serves "etcdctl snapshot save".
 func writeEtcdSnapshot(ctx context.Context, w io.Writer, s *node.Snapshot) error {
-	scratch, grow, err := s.CreateScratch()
-	if err != nil {
-		return err
-	}
-	return etcdfile.Write(ctx, w, scratch, grow, s.Snapshot, s.Term)
+	return etcdfile.Write(ctx, w, s.Snapshot, s.Term)
 }
 
 // etcdRestoreReader returns the function that reads a data directory that etcdutl has restored.

@@ -17,9 +17,11 @@ const (
 	boltMagic   = 0xED0CDAED
 	boltVersion = 2
 
-	flagBranchPage = 1
-	flagLeafPage   = 2
-	flagBucket     = 1 // of a leaf element
+	flagBranchPage   = 1
+	flagLeafPage     = 2
+	flagMetaPage     = 4
+	flagFreelistPage = 16
+	flagBucket       = 1 // of a leaf element
 
 	minPageBytes = 1 << 10
 	maxPageBytes = 64 << 10
@@ -152,13 +154,18 @@ func readMeta(file io.ReaderAt, offset int64) (metaPage, error) {
 		return metaPage{}, fmt.Errorf("read the header: %w", err)
 	}
 	meta, err := decodeAt[metaPage](b, 0)
-	sum := fnv.New64a()
-	sum.Write(b[headerBytes : metaBytes-numberBytes])
 	validSize := meta.PageBytes >= minPageBytes && meta.PageBytes <= maxPageBytes && bits.OnesCount32(meta.PageBytes) == 1
-	if err != nil || meta.Magic != boltMagic || meta.Version != boltVersion || meta.Checksum != sum.Sum64() || !validSize {
+	if err != nil || meta.Magic != boltMagic || meta.Version != boltVersion || meta.Checksum != metaChecksum(b) || !validSize {
 		return metaPage{}, errors.New("invalid header")
 	}
 	return meta, nil
+}
+
+// metaChecksum returns the Checksum of an encoded metaPage.
+func metaChecksum(b []byte) uint64 {
+	sum := fnv.New64a()
+	sum.Write(b[headerBytes : metaBytes-numberBytes])
+	return sum.Sum64()
 }
 
 // each calls visit for the keys of a bucket in order. A missing bucket is empty. Each bucket can be read only once.

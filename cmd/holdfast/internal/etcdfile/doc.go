@@ -12,6 +12,7 @@
 //
 // A snapshot ends with the SHA-256 of the database. The file member/snap/db in a data directory does not.
 //
-// [Write] uses the bbolt library. [Read] does not, because bbolt trusts the pages that it maps: a damaged file can make it
-// crash, or recurse until the memory is exhausted.
+// Only the tests use the bbolt library. [Read] cannot, because bbolt trusts the pages that it maps: a damaged file can make
+// it crash, or recurse until the memory is exhausted. [Write] cannot, because bbolt writes only to files, and a temporary
+// file as large as the store delays the syncs of the Raft log.
 package etcdfile

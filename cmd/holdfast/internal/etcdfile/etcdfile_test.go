@@ -24,10 +24,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// pageBytes is the page size that bbolt chooses.
-var pageBytes = os.Getpagesize()
-
-// sampleState returns a state with both key spaces, a lease, users, and enough keys for several levels of pages.
+// sampleState returns a state with both key spaces, leases, users, and enough keys for several levels of pages.
 func sampleState(t testing.TB, keys int) *kernel.State {
 	role := access.Role{
 		Name:   "app",
@@ -38,7 +35,10 @@ func sampleState(t testing.TB, keys int) *kernel.State {
 		Index:    5,
 		Revision: int64(keys) + 10, // the last revisions only deleted keys
 		Nodes:    []*tree.Node{{Path: "/v2", Value: "old", Created: 4, Modified: 5, Deadline: 9 * clustertime.Second}},
-		Leases:   []lease.Lease{{ID: 7, TTL: 60, Deadline: int64(20 * clustertime.Second), Owner: "ann"}},
+		Leases: []lease.Lease{
+			{ID: -1, TTL: 60, Deadline: int64(20 * clustertime.Second)},
+			{ID: 7, TTL: 60, Deadline: int64(20 * clustertime.Second), Owner: "ann"},
+		},
 		Access: (&access.Access{Enabled: true}).
 			WithRole(role).
 			WithUser(access.User{Name: access.RootName}).
@@ -60,13 +60,9 @@ func sampleState(t testing.TB, keys int) *kernel.State {
 	return state
 }
 
-func unlimited(int64) error { return nil }
-
 func write(t testing.TB, state *kernel.State) []byte {
-	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
-	require.NoError(t, err)
 	var file bytes.Buffer
-	require.NoError(t, Write(t.Context(), &file, scratch, unlimited, state.Snapshot(), 3))
+	require.NoError(t, Write(t.Context(), &file, state.Snapshot(), 3))
 	return file.Bytes()
 }
 
@@ -89,9 +85,9 @@ func edit(t *testing.T, file []byte, change func(*bbolt.Tx) error) []byte {
 
 func TestRoundTripLosesNothing(t *testing.T) {
 	for name, state := range map[string]*kernel.State{
-		"empty":                kernel.New(),
-		"one page":             sampleState(t, 3),
-		"several transactions": sampleState(t, 3000),
+		"empty":          kernel.New(),
+		"one page":       sampleState(t, 3),
+		"several levels": sampleState(t, 3000),
 	} {
 		contents, err := read(write(t, state))
 		require.NoError(t, err, name)
@@ -116,7 +112,7 @@ func TestChangesInEtcdOverrideHoldfastBucket(t *testing.T) {
 	require.Nil(t, state.Access().User("ann"))
 	require.Empty(t, state.Access().Tokens)
 	require.Equal(t, sampleState(t, 0).Access().Role("app").Ranges, state.Access().Role("app").Ranges)
-	require.Zero(t, state.V3().Leases.Len())
+	require.Equal(t, 1, state.V3().Leases.Len())
 	require.Zero(t, state.V3().Keys.Get("key000001").Lease)
 	require.Equal(t, 1, state.View().Len(), "the v2 key is kept")
 	require.Len(t, contents.Warnings, 3, "no checksum, used by etcd, and a key without its lease")
@@ -127,7 +123,7 @@ func TestDamagedFileIsRejected(t *testing.T) {
 	// withBranch changes the first child of a branch page, in a file without a checksum.
 	withBranch := func(child func(page uint64) uint64) []byte {
 		file := slices.Clone(withoutChecksum(intact))
-		for page := file; len(page) > 0; page = page[pageBytes:] {
+		for page := file; len(page) > 0; page = page[writtenPageBytes:] {
 			header, err := decodeAt[pageHeader](page, 0)
 			require.NoError(t, err)
 			if header.Flags == flagBranchPage {
@@ -141,7 +137,7 @@ func TestDamagedFileIsRejected(t *testing.T) {
 
 	for want, file := range map[string][]byte{
 		"the checksum does not match": flipped,
-		"the file is truncated":       intact[:len(intact)/2/pageBytes*pageBytes],
+		"the file is truncated":       intact[:len(intact)/2/writtenPageBytes*writtenPageBytes],
 		"invalid header":              bytes.Repeat(intact[:20], 100),
 		"is used twice":               withBranch(func(page uint64) uint64 { return page }),
 		"beyond the end":              withBranch(func(uint64) uint64 { return 1 << 60 }),
@@ -165,7 +161,7 @@ func TestOneTornHeaderIsTolerated(t *testing.T) {
 	for _, offset := range []int{magic, pageSize, checksum} {
 		var terms []uint64
 		both := slices.Clone(intact)
-		for _, page := range []int{0, pageBytes} {
+		for _, page := range []int{0, writtenPageBytes} {
 			file := slices.Clone(intact)
 			copy(file[page+offset:], "torn")
 			copy(both[page+offset:], "torn")
@@ -185,34 +181,25 @@ func TestOneTornHeaderIsTolerated(t *testing.T) {
 func TestArchiveThatContainsDatabaseHeaderIsNotDatabase(t *testing.T) {
 	for offset, magic := range map[int]string{0: "\x1f\x8b\x08", 257: "ustar"} {
 		file := write(t, kernel.New())
-		clear(file[:pageBytes])
+		clear(file[:writtenPageBytes])
 		copy(file[offset:], magic)
 		require.False(t, IsDatabase(bytes.NewReader(file)), magic)
 	}
 }
 
-func TestWriteStopsWhenScratchMayNotGrow(t *testing.T) {
-	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
-	require.NoError(t, err)
-	deny := func(int64) error { return io.ErrShortWrite }
-	require.ErrorIs(t, Write(t.Context(), io.Discard, scratch, deny, sampleState(t, 3000).Snapshot(), 1), io.ErrShortWrite)
-}
-
 func TestWriteStopsWhenCanceled(t *testing.T) {
-	scratch, err := os.Create(filepath.Join(t.TempDir(), "scratch"))
-	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorIs(t, Write(ctx, io.Discard, scratch, unlimited, sampleState(t, 3000).Snapshot(), 1), context.Canceled)
+	require.ErrorIs(t, Write(ctx, io.Discard, sampleState(t, 3000).Snapshot(), 1), context.Canceled)
 }
 
-// FuzzRead overwrites parts of a database. Whatever Read accepts must be a valid state.
+// FuzzRead overwrites parts of a database. Whatever Read accepts must be a valid state, and writable.
 func FuzzRead(f *testing.F) {
 	state := sampleState(f, 60)
 	fromHoldfast := withoutChecksum(write(f, state))
 	fromEtcd := bytes.ReplaceAll(fromHoldfast, []byte(bucketHoldfast), []byte("holdfasu"))
 	f.Add(false, uint32(0), []byte{}, uint32(0), []byte{})
-	f.Add(true, uint32(2*pageBytes+10), []byte{0xff, 0xff}, uint32(3*pageBytes+16), []byte{1})
+	f.Add(true, uint32(2*writtenPageBytes+10), []byte{0xff, 0xff}, uint32(3*writtenPageBytes+16), []byte{1})
 	f.Fuzz(func(t *testing.T, etcd bool, offset1 uint32, patch1 []byte, offset2 uint32, patch2 []byte) {
 		file := slices.Clone(fromHoldfast)
 		if etcd {
@@ -229,5 +216,6 @@ func FuzzRead(f *testing.F) {
 		require.NoError(t, err)
 		_, err = kernel.LoadSnapshot(&saved)
 		require.NoError(t, err)
+		write(t, contents.State)
 	})
 }

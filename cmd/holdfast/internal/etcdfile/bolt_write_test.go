@@ -1,0 +1,103 @@
+package etcdfile
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
+	"pgregory.net/rapid"
+)
+
+// drawRecords returns the records of a bucket. Long keys make a tree deep, with few children per branch.
+func drawRecords(t *rapid.T) map[string][]byte {
+	sizes := rapid.SampledFrom([]int{0, 10, 1000, 2030, writtenPageBytes, 10_000})
+	keySuffix := strings.Repeat("k", sizes.Draw(t, "key bytes"))
+	values := rapid.IntRange(0, sizes.Draw(t, "value bytes"))
+	records := map[string][]byte{}
+	for i := range rapid.IntRange(0, 300).Draw(t, "records") {
+		records[fmt.Sprintf("%03d%s", i, keySuffix)] = bytes.Repeat([]byte{byte(i)}, values.Draw(t, "value"))
+	}
+	return records
+}
+
+// requireBuckets checks that bbolt finds no inconsistency in a database, and finds exactly the given records.
+func requireBuckets(t *rapid.T, db *bbolt.DB, want map[string]map[string][]byte) {
+	require.NoError(t, db.View(func(tx *bbolt.Tx) error {
+		for err := range tx.Check() {
+			t.Error(err)
+		}
+		for name, records := range want {
+			bucket := tx.Bucket([]byte(name))
+			require.Equal(t, len(records), bucket.Stats().KeyN)
+			for key, value := range records {
+				require.Equal(t, value, bucket.Get([]byte(key)))
+			}
+		}
+		return nil
+	}))
+}
+
+// etcd goes on to change a restored file, and bbolt's rebalancing relies on more than its check verifies.
+func TestBoltReadsAndChangesWrittenFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	rapid.Check(t, func(t *rapid.T) {
+		model := map[string]map[string][]byte{"a": drawRecords(t), "b": drawRecords(t)}
+		var file bytes.Buffer
+		require.NoError(t, writeBolt(t.Context(), &file, map[string]bucketFunc{"a": bucketOf(model["a"]), "b": bucketOf(model["b"])}))
+		require.NoError(t, os.WriteFile(path, file.Bytes(), 0o600))
+		db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true})
+		require.NoError(t, err)
+		defer db.Close()
+		requireBuckets(t, db, model)
+
+		for _, name := range []string{"a", "b"} {
+			keys := slices.Sorted(maps.Keys(model[name]))
+			first := rapid.IntRange(0, len(keys)).Draw(t, "first deleted")
+			step := rapid.IntRange(1, 3).Draw(t, "step")
+			require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
+				bucket := tx.Bucket([]byte(name))
+				for i := first; i < len(keys); i += step {
+					require.NoError(t, bucket.Delete([]byte(keys[i])))
+					delete(model[name], keys[i])
+				}
+				model[name]["150 added"] = []byte("value")
+				return bucket.Put([]byte("150 added"), []byte("value"))
+			}))
+		}
+		requireBuckets(t, db, model)
+	})
+}
+
+func TestInvalidRecordsAreRejected(t *testing.T) {
+	keys := func(keys ...string) bucketFunc {
+		return func(b *bucketWriter) (err error) {
+			for i := 0; err == nil && i < len(keys); i++ {
+				err = b.put([]byte(keys[i]), nil)
+			}
+			return err
+		}
+	}
+	var growing []byte
+	for name, test := range map[string]struct {
+		bucket bucketFunc
+		want   string
+	}{
+		"empty key":     {bucket: keys(""), want: "out of order"},
+		"duplicate key": {bucket: keys("a", "a"), want: "out of order"},
+		"descending":    {bucket: keys("b", "a"), want: "out of order"},
+		"second pass differs": {want: "records changed", bucket: func(b *bucketWriter) error {
+			growing = append(growing, zeros[:]...)
+			return b.put([]byte("a"), growing)
+		}},
+	} {
+		require.ErrorContains(t, writeBolt(t.Context(), io.Discard, map[string]bucketFunc{"a": test.bucket}), test.want, name)
+	}
+}
