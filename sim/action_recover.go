@@ -23,9 +23,9 @@ func recoverCopy(n *nemesis, f *injection) (string, func()) {
 	}
 	applied := uint64(0)
 	for i := range w.commits {
-		// A leader may apply an entry that only its followers have stored.
+		// A leader may apply an entry that only its followers have stored, and a follower one that it is still writing.
 		if c := &w.commits[i]; c.Member == m.Name && c.Life == m.Incarnation && m != w.leader && m.node == nil &&
-			m.proc != nil {
+			m.proc != nil && !m.proc.durable.hasUnsynced(c.LogIndex) {
 			applied = c.LogIndex
 		}
 	}
