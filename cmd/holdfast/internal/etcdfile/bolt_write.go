@@ -16,13 +16,14 @@ import (
 const (
 	// writtenPageBytes is the page size of a new file. bbolt reads it from the file, so it need not be the machine's.
 	writtenPageBytes = 4 << 10
-	// minElements is the number of elements that a page takes even if they overflow it. bbolt panics if it rebalances the
-	// only child of a branch.
+	// minElements is the minimum number of children of a branch, even if they overflow the page. bbolt panics if it
+	// rebalances an only child. The same minimum applies to the records of every leaf but the last.
 	minElements = 2
 
-	// A file starts with two header pages and the list of free pages.
-	freelistPage  = 2
-	firstDataPage = 3
+	// A file starts with the header pages and the list of free pages.
+	headerPages   = 2
+	freelistPage  = headerPages
+	firstDataPage = freelistPage + 1
 )
 
 var zeros [writtenPageBytes]byte
@@ -86,7 +87,7 @@ func (f *boltWriter) writePage(flags uint16, count int, contents ...[]byte) (uin
 
 // writeStart writes the pages before firstDataPage. Both header pages describe the same tree, and no page is free.
 func (f *boltWriter) writeStart(root, pages uint64) error {
-	for txID := range uint64(freelistPage) {
+	for txID := range uint64(headerPages) {
 		meta := metaPage{
 			Magic:     boltMagic,
 			Version:   boltVersion,

@@ -36,10 +36,15 @@ func requireBuckets(t *rapid.T, db *bbolt.DB, want map[string]map[string][]byte)
 		}
 		for name, records := range want {
 			bucket := tx.Bucket([]byte(name))
-			require.Equal(t, len(records), bucket.Stats().KeyN)
-			for key, value := range records {
-				require.Equal(t, value, bucket.Get([]byte(key)))
+			cursor := bucket.Cursor()
+			key, value := cursor.First()
+			for _, wantKey := range slices.Sorted(maps.Keys(records)) {
+				require.Equal(t, wantKey, string(key))
+				require.Equal(t, records[wantKey], value)
+				require.Equal(t, value, bucket.Get(key))
+				key, value = cursor.Next()
 			}
+			require.Nil(t, key)
 		}
 		return nil
 	}))
@@ -53,7 +58,9 @@ func TestBoltReadsAndChangesWrittenFile(t *testing.T) {
 		var file bytes.Buffer
 		require.NoError(t, writeBolt(t.Context(), &file, map[string]bucketFunc{"a": bucketOf(model["a"]), "b": bucketOf(model["b"])}))
 		require.NoError(t, os.WriteFile(path, file.Bytes(), 0o600))
-		db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, NoGrowSync: true})
+		// Without a saved list of free pages, as in etcd, bbolt builds one from the tree.
+		options := &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: rapid.Bool().Draw(t, "as in etcd")}
+		db, err := bbolt.Open(path, 0o600, options)
 		require.NoError(t, err)
 		defer db.Close()
 		requireBuckets(t, db, model)
@@ -61,10 +68,11 @@ func TestBoltReadsAndChangesWrittenFile(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			keys := slices.Sorted(maps.Keys(model[name]))
 			first := rapid.IntRange(0, len(keys)).Draw(t, "first deleted")
+			end := len(keys) - rapid.IntRange(0, len(keys)-first).Draw(t, "kept at the end")
 			step := rapid.IntRange(1, 3).Draw(t, "step")
 			require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
 				bucket := tx.Bucket([]byte(name))
-				for i := first; i < len(keys); i += step {
+				for i := first; i < end; i += step {
 					require.NoError(t, bucket.Delete([]byte(keys[i])))
 					delete(model[name], keys[i])
 				}
@@ -72,6 +80,10 @@ func TestBoltReadsAndChangesWrittenFile(t *testing.T) {
 				return bucket.Put([]byte("150 added"), []byte("value"))
 			}))
 		}
+		require.NoError(t, db.Close())
+		db, err = bbolt.Open(path, 0o600, options)
+		require.NoError(t, err)
+		defer db.Close()
 		requireBuckets(t, db, model)
 	})
 }

@@ -187,6 +187,64 @@ func TestArchiveThatContainsDatabaseHeaderIsNotDatabase(t *testing.T) {
 	}
 }
 
+func TestDeletionsOfLastRevisionAreTombstones(t *testing.T) {
+	del := func(key string) mvcc.Op { return &mvcc.Delete{Span: mvcc.Span{Key: key}} }
+	tombstoneKey := func(revision int64, position uint64) []byte {
+		return append(encodeRevision(revision, position), tombstoneMark)
+	}
+	for name, test := range map[string]struct {
+		last []mvcc.Op // in revision 3, after a, b and c were put in revision 2
+		want [][]byte
+	}{
+		"only deletions": {
+			last: []mvcc.Op{del("a"), del("b")},
+			want: [][]byte{encodeRevision(2, 0), tombstoneKey(3, 0), tombstoneKey(3, 1)},
+		},
+		"deletions and a put": {
+			last: []mvcc.Op{del("a"), &mvcc.Put{Key: "d"}, del("b")},
+			want: [][]byte{encodeRevision(2, 0), encodeRevision(3, 0), tombstoneKey(3, 1), tombstoneKey(3, 2)},
+		},
+	} {
+		var commands [][]byte
+		for _, ops := range [][]mvcc.Op{{&mvcc.Put{Key: "a"}, &mvcc.Put{Key: "b"}, &mvcc.Put{Key: "c"}}, test.last} {
+			command, err := kernel.AppendCommand(nil, &kernel.V3Write{Op: &mvcc.Txn{Then: ops}})
+			require.NoError(t, err, name)
+			commands = append(commands, command)
+		}
+		state := kernel.New()
+		_, err := state.Apply(1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, commands))
+		require.NoError(t, err, name)
+
+		file := write(t, state)
+		db, err := openBolt(bytes.NewReader(file), int64(len(file)))
+		require.NoError(t, err, name)
+		var keys [][]byte
+		require.NoError(t, db.each(bucketKeys, func(key, _ []byte) error {
+			keys = append(keys, key)
+			return nil
+		}), name)
+		require.Equal(t, test.want, keys, name)
+	}
+}
+
+// limitedWriter fails once it has received more than remaining bytes.
+type limitedWriter struct{ remaining int }
+
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	if w.remaining -= len(p); w.remaining < 0 {
+		return 0, io.ErrClosedPipe
+	}
+	return len(p), nil
+}
+
+func TestWriteReportsFailureAtAnyPosition(t *testing.T) {
+	state := sampleState(t, 60)
+	size := len(write(t, state))
+	for accepted := size - 1; accepted >= 0; accepted -= writtenPageBytes / 2 {
+		require.ErrorIs(t, Write(t.Context(), &limitedWriter{remaining: accepted}, state.Snapshot(), 3), io.ErrClosedPipe)
+	}
+}
+
 func TestWriteStopsWhenCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

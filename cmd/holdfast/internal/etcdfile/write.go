@@ -22,7 +22,7 @@ import (
 // Write writes a snapshot to w as "etcdctl snapshot save" expects it. term is the Raft term of its last entry. The file
 // has the current version of each key, and is compacted at the current revision.
 //
-// Write makes many small writes, so w should be buffered. It stops with the error of ctx if that is done first.
+// w should be buffered. If ctx is canceled or w fails, Write returns an error that wraps the cause, and omits the checksum.
 func Write(ctx context.Context, w io.Writer, state *kernel.Snapshot, term uint64) error {
 	buckets := map[string]bucketFunc{
 		bucketKeys:     keysBucket(state.V3().Keys),
@@ -58,8 +58,8 @@ func bucketOf(records map[string][]byte) bucketFunc {
 	}
 }
 
-// neverWritten is the revision of a new store.
-const neverWritten = 1
+// initialRevision is the revision of a new store.
+const initialRevision = 1
 
 func metaBucket(state *kernel.Snapshot, term uint64) bucketFunc {
 	records := map[string][]byte{
@@ -67,7 +67,7 @@ func metaBucket(state *kernel.Snapshot, term uint64) bucketFunc {
 		keyTerm:           encodeNumber(term),
 		keyStorageVersion: []byte(storageVersion),
 	}
-	if revision := state.V3().Keys.Revision(); revision != neverWritten {
+	if revision := state.V3().Keys.Revision(); revision != initialRevision {
 		records[keyScheduledCompaction] = encodeRevision(revision, 0)
 		records[keyFinishedCompaction] = encodeRevision(revision, 0)
 	}
@@ -110,7 +110,7 @@ func keysBucket(store *mvcc.Store) bucketFunc {
 // is the number of records that the revision already has.
 func putTombstones(b *bucketWriter, store *mvcc.Store, position uint64) error {
 	revision := store.Revision()
-	if revision == neverWritten {
+	if revision == initialRevision {
 		return nil
 	}
 	put := func(key string) error {
@@ -138,7 +138,7 @@ func putTombstones(b *bucketWriter, store *mvcc.Store, position uint64) error {
 
 // leasesBucket has no remaining times, so etcd starts each lease again with its whole TTL, as after its own snapshots.
 func leasesBucket(state *kernel.Snapshot) bucketFunc {
-	// The keys of negative IDs come last.
+	// Keys are compared as bytes, so IDs sort as unsigned numbers.
 	leases := slices.SortedFunc(state.V3().Leases.All(), func(a, b lease.Lease) int { return cmp.Compare(uint64(a.ID), uint64(b.ID)) })
 	return func(b *bucketWriter) error {
 		for _, l := range leases {
