@@ -60,7 +60,7 @@ patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (need
 # A missed threshold does not prevent the remaining measurements.
 BENCH = bin/holdfast-bench run --slices 5 --slice 1s --rounds 5
 
-bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 20 minutes)
+bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (about 15 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	status=0; \
 	$(BENCH) --against bin/etcd35 --only '^load/|catch-up' || status=1; \
@@ -69,7 +69,7 @@ bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (ab
 	$(BENCH) --against bin/etcd37 --only '^large/backup' || status=1; \
 	exit $$status
 
-large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 35 minutes)
+large: etcd37 ## compare stores of 0.5 to 2 GB with etcd (needs 16 GB of memory and 30 GB of disk space; about 20 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	$(BENCH) --against bin/etcd37 --only '^large/(kubernetes|store|cluster)'
 
