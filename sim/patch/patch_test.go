@@ -91,7 +91,7 @@ func TestOverlayPatchesModuleGOROOTAndDependency(t *testing.T) {
 // Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has
 // downloaded.
 func TestOverlayPatchesGOROOTInModuleCache(t *testing.T) {
-	goroot, err := Sources{}.run(t.Context(), "env", "GOROOT")
+	goroot, err := Sources{toolchain: "GOTOOLCHAIN=" + Toolchain}.run(t.Context(), "env", "GOROOT")
 	require.NoError(t, err)
 	cache := t.TempDir()
 	dir := t.TempDir()
@@ -99,6 +99,8 @@ func TestOverlayPatchesGOROOTInModuleCache(t *testing.T) {
 	require.NoError(t, os.Symlink(strings.TrimSpace(goroot), toolchain))
 	t.Setenv("GOMODCACHE", cache)
 	t.Setenv("GOROOT", toolchain)
+	// Any other go command would download the pinned toolchain into cache, as read-only files.
+	t.Setenv("PATH", filepath.Join(toolchain, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"),
 		[]byte(`package main; import "strconv"; func main() { print(strconv.Itoa(7)) }`), 0o600))
