@@ -22,6 +22,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // sampleState returns a state with both key spaces, leases, users, and enough keys for several levels of pages.
@@ -219,11 +221,20 @@ func TestDeletionsOfLastRevisionAreTombstones(t *testing.T) {
 		db, err := openBolt(bytes.NewReader(file), int64(len(file)))
 		require.NoError(t, err, name)
 		var keys [][]byte
-		require.NoError(t, db.each(bucketKeys, func(key, _ []byte) error {
+		var deleted []string
+		require.NoError(t, db.each(bucketKeys, func(key, value []byte) error {
 			keys = append(keys, key)
+			_, tombstone, err := decodeRevision(key)
+			if err != nil || !tombstone {
+				return err
+			}
+			var kv mvccpb.KeyValue
+			require.NoError(t, proto.Unmarshal(value, &kv), name)
+			deleted = append(deleted, string(kv.Key))
 			return nil
 		}), name)
 		require.Equal(t, test.want, keys, name)
+		require.ElementsMatch(t, []string{"a", "b"}, deleted, name)
 	}
 }
 
