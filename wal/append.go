@@ -114,15 +114,28 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 	current := segment{first: first}
 	var written []segment
 	writtenBytes := 0
+	buffered := 0 // the size of the records in l.tidwallBatch
+	oversized := false
 
 	for _, e := range entries {
 		entrySize := entryBytes(e)
+		recordSize := prefixLen(entrySize) + entrySize
+		// A large batch takes several writes, so that their buffers can be reused. It still takes one sync.
+		if buffered > 0 && buffered+recordSize > scratchBytes {
+			if err := l.writeBuffered(); err != nil {
+				return nil, err
+			}
+			buffered = 0
+		}
+		buffered += recordSize
+		oversized = oversized || recordSize > scratchBytes
+
 		framePos := offset + int64(prefixLen(entrySize))
 		lag := commitLag(e.Index, l.commit.Load())
 		l.scratch = appendFrame(l.scratch[:0], l.key, first, framePos, e, l.storeCall, l.durable, lag)
 		l.tidwallBatch.Write(e.Index, l.scratch)
 		current.offsets = append(current.offsets, uint32(offset))
-		offset += int64(prefixLen(entrySize) + entrySize)
+		offset += int64(recordSize)
 		writtenBytes += entrySize
 		if offset < int64(l.opts.SegmentBytes) {
 			continue
@@ -136,21 +149,20 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 		written = append(written, current)
 		first = e.Index + 1
 		offset = 0
+		buffered = 0
 		current = segment{first: first}
 	}
 
 	// Write the rest, unless the last entry has just filled a segment.
 	if len(current.offsets) > 0 {
-		began := time.Now()
-		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
-			return nil, fmt.Errorf("write: %w", err)
+		if err := l.writeBuffered(); err != nil {
+			return nil, err
 		}
-		report(l.opts.ObserveWrite, began)
 		l.tailFile.noteWrite(int64(writtenBytes))
 		if err := l.tailFile.preallocate(offset, int64(l.opts.SegmentBytes)); err != nil {
 			return nil, err
 		}
-		began = time.Now()
+		began := time.Now()
 		if err := l.tailFile.sync(); err != nil {
 			return nil, fmt.Errorf("sync: %w", err)
 		}
@@ -160,8 +172,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 	current.size = offset
 	written = append(written, current)
 
-	// Release the buffers after an unusually large batch.
-	if writtenBytes > scratchBytes {
+	// Release the buffers after an unusually large entry.
+	if oversized {
 		l.scratch = nil
 		l.tidwallBatch = new(tidwall.Batch)
 	}
@@ -169,6 +181,16 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 		return nil, err
 	}
 	return written, nil
+}
+
+// writeBuffered writes a tidwall batch that does not fill the last segment, without syncing it.
+func (l *Log) writeBuffered() error {
+	began := time.Now()
+	if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	report(l.opts.ObserveWrite, began)
+	return nil
 }
 
 // fillSegment writes the tidwall batch that fills the last segment. tidwall/wal then syncs that segment and
@@ -181,7 +203,7 @@ func (l *Log) fillSegment(next uint64) error {
 	if err := durable.SyncDir(l.dir); err != nil {
 		return err
 	}
-	// Release tidwall/wal's in-memory copy of the full segment, which is never read.
+	// Release tidwall/wal's positions of the full segment's records, which are never read.
 	if err := l.appender.ClearCache(); err != nil {
 		return fmt.Errorf("write: %w", err)
 	}

@@ -27,6 +27,8 @@
 //   - background writes, which share their syncs (queue.go)
 //   - directory syncs (package durable)
 //
+// It also discards the copy of the last segment that tidwall/wal keeps in memory (unbuffered.go).
+//
 // # Limitations
 //
 // This is not a general-purpose log: entries are Raft's, and their indices must be contiguous. Only one process may

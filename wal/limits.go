@@ -5,9 +5,9 @@ const (
 	// MaxEntryDataBytes limits the combined size of an entry's Data and Extensions.
 	MaxEntryDataBytes = 16 << 20
 	// DefaultSegmentBytes is the default of Options.SegmentBytes, the size at which a segment is
-	// full. The entry that fills a segment may exceed it. tidwall/wal also keeps the last segment
-	// in memory.
-	DefaultSegmentBytes = 4 << 20
+	// full. The entry that fills a segment may exceed it. It is not part of the format: Open accepts
+	// segments of any size.
+	DefaultSegmentBytes = 16 << 20
 	// MaxSegmentBytes limits Options.SegmentBytes, because offsets within a segment are 32 bits.
 	MaxSegmentBytes = 1 << 30
 	// DefaultCacheBytes is the default of Options.CacheBytes.
@@ -24,6 +24,6 @@ const (
 
 	// readAheadBytes limits a read of several records from a segment. A restart and lagging followers read sequentially.
 	readAheadBytes = 256 << 10
-	// scratchBytes is the largest encoding buffer that is kept for the next StoreLogs call.
+	// scratchBytes limits one write of several entries, and so the buffers that are kept for the next StoreLogs call.
 	scratchBytes = 4 << 20
 )

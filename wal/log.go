@@ -78,7 +78,7 @@ type appender interface {
 }
 
 // openAppender opens tidwall/wal. Tests replace it to make writes fail or hang.
-var openAppender = func(dir string, o *tidwall.Options) (appender, error) { return tidwall.Open(dir, o) }
+var openAppender = openUnbuffered
 
 // Log is a raft.LogStore on disk. It is safe for concurrent use, and reads never wait for a sync.
 //
