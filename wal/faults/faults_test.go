@@ -135,6 +135,30 @@ func TestDiskRecordContainsOnlySyncedData(t *testing.T) {
 	assert.Equal(t, []string{"omit: sync file"}, r.Acts)
 }
 
+func TestSlowSyncDoesNotReplaceRecordOfLaterSync(t *testing.T) {
+	root, dir := t.TempDir(), t.TempDir()
+	file := filepath.Join(root, "file")
+	require.NoError(t, os.WriteFile(file, []byte("old"), 0o600))
+	i, err := New(Plan{Root: root, Record: dir})
+	require.NoError(t, err)
+	overtake := func(op, path, written string) {
+		require.NoError(t, i.Do(op, path, func() error {
+			require.NoError(t, os.WriteFile(written, []byte("new"), 0o600))
+			return i.Do(op, path, func() error { return nil })
+		}))
+	}
+	overtake("sync", file, file)
+	overtake("syncdir", root, filepath.Join(root, "segment"))
+
+	record, err := ReadRecord(dir)
+	require.NoError(t, err)
+	top, err := os.Stat(root)
+	require.NoError(t, err)
+	entries := record.Directories[Inode(top)]
+	assert.Contains(t, entries, "segment")
+	assert.Equal(t, "new", string(record.Files[entries["file"]]))
+}
+
 // A full segment is recorded. If the process is killed at the sync of that segment, the next one
 // does not exist.
 func TestFullSegmentIsRecordedAsSynced(t *testing.T) {

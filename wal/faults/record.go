@@ -30,12 +30,15 @@ type recorder struct {
 	dir string
 	// files keeps all recorded files open, so that their inode numbers are not reused after deletion.
 	files map[uint64]*os.File
+	// captures counts the captures, and saved holds the number of the newest one that was recorded for each inode.
+	captures int
+	saved    map[uint64]int
 }
 
 // newRecorder starts a new record in dir, replacing any old one. Everything that already exists under root is recorded
 // as durable. root need not exist.
 func newRecorder(root, dir string) (*recorder, error) {
-	r := &recorder{dir: dir, files: map[uint64]*os.File{}}
+	r := &recorder{dir: dir, files: map[uint64]*os.File{}, saved: map[uint64]int{}}
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("begin record: %w", err)
 	}
@@ -96,7 +99,7 @@ func (r *recorder) captureFile(path string) (save func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)
 	}
-	return func() error { return r.put(filePrefix, inode, content) }, nil
+	return r.saveFunc(filePrefix, inode, content), nil
 }
 
 // captureDirectory reads the directory at path, and returns a function that records its entries as durable.
@@ -127,7 +130,21 @@ func (r *recorder) captureDirectory(path string) (save func() error, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("record: %w", err)
 	}
-	return func() error { return r.put(dirPrefix, inode, content) }, nil
+	return r.saveFunc(dirPrefix, inode, content), nil
+}
+
+// saveFunc returns a function that records content that has just been captured. Syncs can finish in any order, so the
+// function does nothing if a later capture of the inode has already been recorded.
+func (r *recorder) saveFunc(prefix string, inode uint64, content []byte) func() error {
+	r.captures++
+	number := r.captures
+	return func() error {
+		if number < r.saved[inode] {
+			return nil
+		}
+		r.saved[inode] = number
+		return r.put(prefix, inode, content)
+	}
 }
 
 // put atomically replaces the recorded content of an inode. prefix is filePrefix or dirPrefix.
