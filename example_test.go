@@ -26,7 +26,7 @@ func ExampleStart() {
 		log.Fatal(err)
 	}
 	defer d.Close()
-	if err := d.WaitReady(time.Minute); err != nil {
+	if err := d.WaitReady(ctx); err != nil {
 		log.Fatal(err)
 	}
 

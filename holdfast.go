@@ -205,24 +205,20 @@ func (n listeningNetwork) Listen(string) (net.Listener, error) { return n.listen
 func (d *Daemon) Endpoint() string { return d.endpoint }
 
 // IsLeader reports whether the member is the Raft leader. A leader first waits for a majority to confirm its role, which
-// can take about an election timeout during a partition. The role can change at any time, so use etcd's locks or elections
-// for mutual exclusion.
-func (d *Daemon) IsLeader() bool {
-	leads := func() bool {
-		id, _ := d.member.Leader()
-		return id == d.member.ID()
-	}
-	// A deposed leader can complete the read through its successor, so check its role again afterward.
-	return leads() && d.member.CheckQuorumRead() == nil && leads()
-}
+// can take about an election timeout during a partition. If ctx is done first, the result is false. The role can change at
+// any time, so use etcd's locks or elections for mutual exclusion.
+func (d *Daemon) IsLeader(ctx context.Context) bool { return d.member.IsConfirmedLeader(ctx) }
 
-// WaitReady waits until the cluster has a leader and the member has caught up with it. It fails with [ErrNotReady]
-// after the timeout, or if the member stops first, in which case [Daemon.Close] returns the cause.
-func (d *Daemon) WaitReady(timeout time.Duration) error {
-	if !d.member.WaitReady(timeout) {
-		return ErrNotReady
+// WaitReady waits until the cluster has a leader and the member has caught up with it. If ctx is done first, the error wraps
+// [ErrNotReady] and ctx.Err(). If the member stops first, the error is ErrNotReady, and [Daemon.Close] returns the cause.
+func (d *Daemon) WaitReady(ctx context.Context) error {
+	if d.member.WaitReady(ctx) {
+		return nil
 	}
-	return nil
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotReady, err)
+	}
+	return ErrNotReady
 }
 
 // Done returns a channel that is closed when the member has stopped. It can stop by itself, for example after a disk

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,14 +26,14 @@ func TestMemberRestartsOnOtherFreePorts(t *testing.T) {
 	for _, revision := range []int64{2, 3} {
 		d, err := Start(t.Context(), cfg)
 		require.NoError(t, err)
-		require.NoError(t, d.WaitReady(time.Minute))
+		require.NoError(t, d.WaitReady(t.Context()))
 		result, err := d.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
 		require.NoError(t, err)
 		assert.Equal(t, revision, result.Revision)
-		assert.True(t, d.IsLeader())
+		assert.True(t, d.IsLeader(t.Context()))
 		require.NoError(t, d.Close())
 		require.NoError(t, d.Close())
-		assert.False(t, d.IsLeader())
+		assert.False(t, d.IsLeader(t.Context()))
 	}
 }
 
@@ -45,12 +46,17 @@ func TestMemberWithoutQuorumListensButIsNotReady(t *testing.T) {
 		InitialCluster: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"},
 	})
 	require.NoError(t, err)
-	assert.ErrorIs(t, d.WaitReady(time.Millisecond), ErrNotReady)
-	assert.False(t, d.IsLeader())
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	err = d.WaitReady(ctx)
+	assert.ErrorIs(t, err, ErrNotReady)
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
+	assert.False(t, d.IsLeader(t.Context()))
 	_, err = Start(t.Context(), Config{DataDir: t.TempDir(), ClientAddr: strings.TrimPrefix(d.Endpoint(), "http://")})
 	assert.ErrorContains(t, err, "listen for clients")
 	require.NoError(t, d.Close())
 	<-d.Done()
+	assert.Equal(t, ErrNotReady, d.WaitReady(t.Context()), "a stopped member does not wait")
 }
 
 // memoryConfig returns the configuration of a member of a cluster whose hosts are named like its members.
@@ -81,7 +87,7 @@ func TestMemberWithoutDataIsReplaced(t *testing.T) {
 		config := func(name string) Config { return memoryConfig(t, network, name, "a", "b", "c") }
 		a, b, c := mustStart(t, config("a")), mustStart(t, config("b")), mustStart(t, config("c"))
 		for _, d := range []*Daemon{a, b, c} {
-			require.NoError(t, d.WaitReady(time.Minute))
+			require.NoError(t, d.WaitReady(t.Context()))
 		}
 		written, err := c.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
 		require.NoError(t, err)
@@ -96,7 +102,7 @@ func TestMemberWithoutDataIsReplaced(t *testing.T) {
 		cfg := config("c")
 		cfg.Existing = true
 		replacement := mustStart(t, cfg)
-		require.NoError(t, replacement.WaitReady(time.Minute))
+		require.NoError(t, replacement.WaitReady(t.Context()))
 		assert.NotEqual(t, c.member.ID(), replacement.member.ID())
 		next, err := replacement.member.V3(node.Embedder()).Do(t.Context(), &mvcc.Put{Key: "k"}, false)
 		require.NoError(t, err)
@@ -104,11 +110,33 @@ func TestMemberWithoutDataIsReplaced(t *testing.T) {
 	})
 }
 
+func TestIsLeaderReturnsWhenItsContextIsDone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		var members []*Daemon
+		for _, name := range []string{"a", "b"} {
+			members = append(members, mustStart(t, memoryConfig(t, network, name, "a", "b")))
+		}
+		for _, d := range members {
+			require.NoError(t, d.WaitReady(t.Context()))
+		}
+		leader := slices.IndexFunc(members, func(d *Daemon) bool { return d.IsLeader(t.Context()) })
+		require.GreaterOrEqual(t, leader, 0)
+
+		const timeout = 10 * time.Millisecond
+		network.SetRoundTrip(10 * timeout)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		assert.False(t, members[leader].IsLeader(ctx))
+		assert.True(t, members[leader].IsLeader(t.Context()))
+	})
+}
+
 func TestBlockedStartReturnsItsReason(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		other := mustStart(t, memoryConfig(t, network, "b", "b"))
-		require.NoError(t, other.WaitReady(time.Minute))
+		require.NoError(t, other.WaitReady(t.Context()))
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"time"
 
 	"holdfast/kernel"
 	"holdfast/node"
@@ -30,7 +29,7 @@ func Example() {
 	check(n.Start(ctx))
 	defer n.Close()
 	m := n.Member()
-	m.WaitReady(time.Minute)
+	m.WaitReady(ctx)
 
 	_, err = m.Write(ctx, node.Embedder(), &kernel.KeyCommand{Op: kernel.OpSet, Path: "/greeting", Value: "hello"}, false)
 	fmt.Println(node.OutcomeOf(err))

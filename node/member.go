@@ -139,12 +139,8 @@ func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identit
 // Status returns the member's role, leader and log position.
 func (m *Member) Status() Status { return m.replica.Status() }
 
-// WaitReady waits until the member has caught up after startup, and reports whether it did so within the timeout.
-func (m *Member) WaitReady(timeout time.Duration) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	return m.replica.WaitReady(ctx)
-}
+// WaitReady waits until the member has caught up after startup. It returns false if ctx is done or the member stops first.
+func (m *Member) WaitReady(ctx context.Context) bool { return m.replica.WaitReady(ctx) }
 
 // Stopped returns a channel that is closed when the member begins to shut down.
 func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
@@ -157,12 +153,30 @@ func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read within a second, as in etcd, or within an
 // election timeout if that is longer.
-func (m *Member) CheckQuorumRead() error {
-	_, err := m.quorumRead(context.Background())
-	if errors.Is(err, ErrNotReady) && m.WaitReady(m.replica.Assessment().Timeouts.HealthCheck) {
-		_, err = m.quorumRead(context.Background())
+func (m *Member) CheckQuorumRead() error { return m.checkQuorumRead(context.Background()) }
+
+func (m *Member) checkQuorumRead(ctx context.Context) error {
+	_, err := m.quorumRead(ctx)
+	if !errors.Is(err, ErrNotReady) {
+		return err
+	}
+	readyCtx, cancel := context.WithTimeout(ctx, m.replica.Assessment().Timeouts.HealthCheck)
+	defer cancel()
+	if m.WaitReady(readyCtx) {
+		_, err = m.quorumRead(ctx)
 	}
 	return err
+}
+
+// IsConfirmedLeader reports whether the member is the leader, and a majority confirms that. It waits as long as
+// [Member.CheckQuorumRead], and returns false if ctx is done first.
+func (m *Member) IsConfirmedLeader(ctx context.Context) bool {
+	leads := func() bool {
+		id, _ := m.Leader()
+		return id == m.ID()
+	}
+	// A deposed leader can complete the read through its successor, so check its role again afterward.
+	return leads() && m.checkQuorumRead(ctx) == nil && leads()
 }
 
 // CheckLocalRead returns nil if the member can serve a serializable read.

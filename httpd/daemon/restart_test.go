@@ -68,7 +68,7 @@ func runCluster(t *testing.T, c *clustertest.Cluster) (nodes []*runningNode) {
 		nodes = append(nodes, runNode(t, c, n))
 	}
 	for _, n := range nodes {
-		require.True(t, n.WaitReady(time.Minute))
+		require.True(t, n.WaitReady(t.Context()))
 	}
 	return nodes
 }

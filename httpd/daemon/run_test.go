@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"holdfast/httpd"
 	"holdfast/internal/bubble"
@@ -50,7 +49,7 @@ func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 			ended := make(chan error, 1)
 			cfg := config(c)
 			cfg.Started = func(m *node.Member) {
-				assert.True(t, m.WaitReady(10*time.Second))
+				assert.True(t, m.WaitReady(ctx))
 				close(started)
 			}
 			go func() { ended <- Run(ctx, cfg) }()

@@ -38,12 +38,16 @@ func newMember(m *kernel.Member) member {
 // members returns this member's view of the cluster membership, sorted by ID. When a cluster first starts, it waits
 // until the membership is known, as etcd does.
 func (h *handler) members(m *node.Member) ([]kernel.Member, error) {
-	_, clusterVersion := m.Members()
-	membershipKnown := clusterVersion != ""
-	if !membershipKnown && !m.WaitReady(h.node.RequestTimeout()) {
+	members, clusterVersion := m.Members()
+	if membershipKnown := clusterVersion != ""; membershipKnown {
+		return members, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), h.node.RequestTimeout())
+	defer cancel()
+	if !m.WaitReady(ctx) {
 		return nil, node.ErrNotReady
 	}
-	members, _ := m.Members()
+	members, _ = m.Members()
 	return members, nil
 }
 

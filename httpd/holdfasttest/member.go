@@ -98,8 +98,10 @@ func (m *Member) WaitReady() {
 	if m.daemon == nil {
 		m.t.Fatalf("holdfasttest: member %s is stopped; call Restart first", m.Name())
 	}
-	m.check(m.daemon.WaitReady(waitTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	defer cancel()
+	m.check(m.daemon.WaitReady(ctx))
 }
 
 // leads reports whether the member is the leader, and a majority confirms that.
-func (m *Member) leads() bool { return m.daemon != nil && m.daemon.IsLeader() }
+func (m *Member) leads() bool { return m.daemon != nil && m.daemon.IsLeader(context.Background()) }

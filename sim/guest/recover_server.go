@@ -78,7 +78,7 @@ func await(step string, holds func() bool) {
 // awaitReady waits until s is a voter that serves requests, and returns s.
 func (s *server) awaitReady() *server {
 	await("start the member at "+s.ip, func() bool {
-		return s.Member() != nil && s.Member().IsVoter() && s.Member().WaitReady(0)
+		return s.Member() != nil && s.Member().IsVoter() && s.Member().Status().Ready
 	})
 	s.Member().AwaitProgress()
 	return s

@@ -386,7 +386,7 @@ func (d *splitDrill) expectNoRival(h, winner *host) {
 // hasRemoved reports whether h is running as a member of a cluster that no longer has a member with the name of former.
 func (h *host) hasRemoved(former *host) bool {
 	m := h.server.Member()
-	if m == nil || !m.WaitReady(0) {
+	if m == nil || !m.Status().Ready {
 		return false
 	}
 	return !slices.ContainsFunc(m.Applied().Members, func(k kernel.Member) bool { return k.Name == former.name })

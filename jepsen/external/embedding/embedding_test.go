@@ -4,7 +4,6 @@ package embedding
 
 import (
 	"testing"
-	"time"
 
 	"holdfast"
 	"holdfast/httpd/holdfasttest"
@@ -53,7 +52,7 @@ func TestEmbeddedMember(t *testing.T) {
 	d, err := holdfast.Start(t.Context(), holdfast.Config{DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0"})
 	require.NoError(t, err)
 	defer d.Close()
-	require.NoError(t, d.WaitReady(time.Minute))
+	require.NoError(t, d.WaitReady(t.Context()))
 
 	_, err = connect(t, d.Endpoint()).Put(t.Context(), "greeting", "hello")
 	require.NoError(t, err)
