@@ -16,5 +16,5 @@
 // To test a program against a cluster, use [holdfast/httpd/holdfasttest]. The server and its command line are in
 // [holdfast/cmd/holdfast].
 //
-// Most of these packages are not meant for other modules; see "Supported packages" in docs/guides/go.md.
+// Only this package and holdfasttest have a stable API; see "Supported packages" in docs/guides/go.md.
 package holdfast

@@ -23,8 +23,11 @@
 // Define a struct that implements [Command], increment [BuildFeatureLevel], and list the command with an opcode and
 // that level in command.go. The operations of a new API get a family of their own.
 //
-// # Encoding
+// # Compatibility
 //
 // Entries and snapshots are versioned; docs/internals/formats.md describes them. Every released format remains readable. A format
-// newer than this build results in [ErrNewerVersion].
+// newer than this build results in [ErrNewerVersion]. The effect of an entry is part of its format, so a change to a rule or a limit
+// of [State.Apply] needs a new feature level too.
+//
+// The API of this package and its subpackages can change in any release.
 package kernel

@@ -8,6 +8,8 @@
 // docs/guides/simulator.md is the user guide. docs/internals/simulator.md explains how to add a workload,
 // a checker, a fault or a mutant.
 //
+// This package and its subpackages are experimental, and their APIs can change in any release.
+//
 // # Files
 //
 // Start at [Run] in run.go. scenario.go sets up a run's machines and clients, world.go holds its state, and verdict.go

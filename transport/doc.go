@@ -37,4 +37,6 @@
 //
 // This package does not handle messages, retries or membership. Without [TLS] or [Secret], connections are neither
 // authenticated nor encrypted, and the peer port must be on a trusted network.
+//
+// The API of this package and its subpackages can change in any release.
 package transport

@@ -37,5 +37,6 @@
 //
 // # Compatibility
 //
-// Every file format has a magic number that includes its version. docs/internals/formats.md describes them.
+// Every file format has a magic number that includes its version. docs/internals/formats.md describes them. The API of this
+// package can change in any release.
 package wal

@@ -9,6 +9,8 @@
 // 512-byte sector and per directory operation, so the cost of a sync is proportional to the changes, not to the file
 // size.
 //
+// This package is experimental, and its API can change in any release.
+//
 // # Power cuts
 //
 // Any subset of the unsynced directory operations may persist. Each is atomic, as on a journaling file system: a rename

@@ -6,6 +6,8 @@
 // them and a queue of events in virtual time. The caller adds machines, starts processes, schedules faults with
 // [World.At], and calls [World.Run]. [Hooks] report what a process does. For a tutorial, see docs/guides/engine.md.
 //
+// This package is experimental, and its API can change in any release.
+//
 // # Determinism
 //
 // Processes run one at a time, each in a coroutine, and yield only in poll_oneoff and fsync. The same modules, seed and
