@@ -126,6 +126,43 @@ func (r *Run) MemberName(addr string) string {
 	return addr
 }
 
+// Start describes a member's process at the time of its first commit. The process serves no local read or watch before its
+// first linearizable read, which is later, so they all include what was committed until then.
+type Start struct {
+	At int64
+	// Committed is the commit with the highest log index among the earlier ones of all members, or nil.
+	Committed *Commit
+}
+
+// Starts maps the name of each member to the starts of its processes, ordered by time.
+type Starts map[string][]Start
+
+// Starts returns the starts of all processes that have reported a commit.
+func (r *Run) Starts() Starts {
+	starts := Starts{}
+	lives := map[string]int{} // never iterated
+	var committed *Commit
+	for i := range r.Commits {
+		c := &r.Commits[i]
+		if c.Life != lives[c.Member] {
+			lives[c.Member] = c.Life
+			starts[c.Member] = append(starts[c.Member], Start{At: c.At, Committed: committed})
+		}
+		if committed == nil || c.LogIndex > committed.LogIndex {
+			committed = c
+		}
+	}
+	return starts
+}
+
+// Before returns the last start of a member before a time, or the zero Start.
+func (s Starts) Before(member string, at int64) Start {
+	if last := LastWhere(s[member], func(start *Start) bool { return start.At < at }); last != nil {
+		return *last
+	}
+	return Start{}
+}
+
 // Identity distinguishes the successive members on a machine. Each join creates a new member.
 type Identity struct {
 	Member string

@@ -7,6 +7,7 @@ type Kind string
 const (
 	StaleRead           Kind = "stale read"
 	NonMonotonicRead    Kind = "non-monotonic read"
+	StaleAfterStart     Kind = "stale read after a start"
 	DirtyRead           Kind = "dirty read"
 	InconsistentRead    Kind = "inconsistent read"
 	LostWrite           Kind = "lost write"
@@ -92,6 +93,7 @@ func (k Kind) Guarantee() string { return guarantees[k] }
 var guarantees = map[Kind]string{ // never iterated
 	StaleRead:           "A linearizable read must reflect everything that completed before it began.",
 	NonMonotonicRead:    "A member's responses may be stale, but must never go back in time.",
+	StaleAfterStart:     "A member's responses must reflect everything that was committed before it started.",
 	DirtyRead:           "A response must reflect only writes that were committed and applied.",
 	InconsistentRead:    "A read must return the state at the index or revision that it reports.",
 	LostWrite:           "An acknowledged write must take effect, and must survive every fault.",

@@ -106,6 +106,14 @@ func TestLocalReadsCheckerDetectsStaleReads(t *testing.T) {
 			want:     "went back",
 		},
 		{
+			name: "a read lacks a write from before the restart that the member never served",
+			describe: func(s *runBuilder) {
+				s.Run.History[5].Member = at3
+				s.Run.History[6].EtcdIndex = s.Run.History[3].EtcdIndex
+			},
+			want: "before n2 started",
+		},
+		{
 			name:     "a read lags behind a write through the same member",
 			describe: func(s *runBuilder) { s.Run.History[9].EtcdIndex-- },
 			want:     "client 1's write of /r",

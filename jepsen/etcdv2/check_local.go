@@ -10,7 +10,8 @@ import (
 
 // checkLocalReads checks that local reads and watch response headers are monotonic on each member, even across restarts
 // and leader changes. A member's local view must include every change that the member has acknowledged or revealed in a
-// read, an error or an event. The order checker verifies the content of local reads.
+// read, an error or an event, and every change that was committed before its process started. The order checker verifies
+// the content of local reads.
 func checkLocalReads(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	c := &jepsen.Collector{Checker: "local-reads"}
 	byMember := map[jepsen.Identity]*views{}
@@ -33,7 +34,15 @@ func checkLocalReads(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	slices.SortFunc(members, func(a, b jepsen.Identity) int {
 		return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Joined, b.Joined))
 	})
+	starts := r.Starts()
 	for _, m := range members {
+		for _, read := range byMember[m].readsAndWatches {
+			committed := starts.Before(m.Member, read.o.Call).Committed
+			if committed != nil && read.index < committed.StoreIndex {
+				c.Add(anomaly.StaleAfterStart, read.o.Key, read.at, "%s returned index %d, but %s had applied index %d before %s started",
+					r.Describe(read.o), read.index, committed.Member, committed.StoreIndex, m.Member).Cite(committed)
+			}
+		}
 		for next, greatest := range highestBefore(byMember[m].readsAndWatches, byMember[m].returned) {
 			c.Operations++
 			if next.index < greatest.index {

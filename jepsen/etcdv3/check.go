@@ -292,6 +292,8 @@ func (c *checker) checkRevisions() Result {
 		} else if writes && c.writers[o.Revision] != o {
 			res.add(anomaly.LostWrite, o.Return, "%s and %s both created revision %d",
 				c.writers[o.Revision], o, o.Revision)
+		} else if f := c.checkAfterStart(o, o.Revision, o.Return); f != nil {
+			res.Findings = append(res.Findings, f)
 		}
 	}
 	for _, r := range c.Restores {
@@ -313,6 +315,17 @@ func (c *checker) checkRevisions() Result {
 		}
 	}
 	return res
+}
+
+// checkAfterStart checks that a revision that a member has served at a time includes every revision that any client had seen
+// when the member started. It returns the violation, or nil.
+func (c *checker) checkAfterStart(o *Op, revision, at int64) *anomaly.Finding {
+	seen := c.seen.before(o.Started)
+	if revision >= seen.revision {
+		return nil
+	}
+	return anomaly.New(anomaly.StaleAfterStart, at, "%s was served at revision %d, but %s had seen revision %d before %s started",
+		o, revision, seen.op, seen.revision, o.Member)
 }
 
 // regression returns the anomaly of an operation whose revision is too low.

@@ -195,6 +195,22 @@ func TestV3CheckersDetectViolations(t *testing.T) {
 			spoil:   func(s *sample) { s.named["next local read"].Revision = 2 },
 		},
 		{
+			name:    "local read lacks a write from before the start",
+			checker: revisionChecker,
+			finding: "had seen revision 4 before m1 started",
+			spoil:   func(s *sample) { s.named["next local read"].Started = 74 * milli },
+		},
+		{
+			name:    "watch lacks a write from before the start",
+			checker: watchChecker,
+			finding: "had seen revision 4 before m2 started",
+			spoil: func(s *sample) {
+				s.named["watch"].Member = "m2"
+				s.named["watch"].Started = 99 * milli
+				s.message(0).Revision = 3
+			},
+		},
+		{
 			name:    "revision used twice",
 			checker: revisionChecker,
 			finding: "both created",

@@ -82,6 +82,11 @@ func (c *checker) checkMessage(s *watchStream, m *Message, applied observations)
 		return anomaly.New(anomaly.NonMonotonicRead, m.At, "%s began at revision %d, but the member had already served revision %d to %s",
 			s.op, m.Revision, served.revision, served.op)
 	}
+	if m.Created {
+		if f := c.checkAfterStart(s.op, m.Revision, m.At); f != nil {
+			return f
+		}
+	}
 	for _, w := range recipients {
 		if f := c.receive(w, m); f != nil {
 			f.Cite(anomaly.Event(s.op.Member, w.createdAt, "%s creates the watch at revision %d: %s",

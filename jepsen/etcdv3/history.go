@@ -23,6 +23,8 @@ type Op struct {
 	User, Member, Outcome, Error string `json:"-"`
 	// SnapshotLoads lists the periods in which the member may have replaced its state with a snapshot.
 	SnapshotLoads []Interval `json:"-"`
+	// Started is the last jepsen.Start of Member before Call, or 0 if it is unknown.
+	Started int64 `json:"-"`
 	// Proxied reports whether Member may be a client agent.
 	Proxied bool `json:"-"`
 

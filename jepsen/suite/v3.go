@@ -127,6 +127,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		h.OverdueSyncs = append(h.OverdueSyncs, etcdv3.Interval{From: s.From, To: s.To})
 	}
 	loads := snapshotLoads(r.Commits)
+	starts := r.Starts()
 	reporting := map[string]bool{} // excludes client agents and real processes
 	for i := range r.Commits {
 		reporting[r.Commits[i].Member] = true
@@ -136,6 +137,7 @@ func CheckV3(r *jepsen.Run, lim jepsen.Limits) (results []jepsen.Result) {
 		v := o.V3Op()
 		v.Member = r.MemberName(o.Member)
 		v.SnapshotLoads = loads[v.Member]
+		v.Started = starts.Before(v.Member, o.Call).At
 		v.Proxied = !reporting[v.Member]
 		if v.Proxied {
 			v.SnapshotLoads = []etcdv3.Interval{{From: o.Call, To: o.Return}}

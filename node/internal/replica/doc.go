@@ -70,13 +70,12 @@
 //   - A majority has synced an entry before any member applies it, so every later leader has the entry. Checked by
 //     checkMajority.
 //   - A restarted member serves no reads or watches until its first linearizable read, which covers every entry that
-//     it had applied (Replica.syncOnce). Checked by TestFollowerRestartsWithoutEntriesThatItHasApplied.
+//     it had applied (Replica.syncOnce). Checked by checkLocalReads and checkAfterStart in jepsen/etcdv2 and etcdv3.
 //   - Without a leader, a member still relies on its users, roles, members, settings and secrets. An entry that changes
-//     them waits for the sync, and later entries wait behind it (lastToSync). Checked by checkChangeSynced, and by
-//     TestOnlyListedCommandsAreRoutine in kernel. Logins do not wait, so a restarted member can accept and renew one that
-//     has expired, like any follower that lags.
+//     them waits for the sync, and later entries wait behind it (lastToSync). Checked by checkChangeSynced. Logins do not
+//     wait, so a restarted member can accept and renew one that has expired, like any follower that lags.
 //   - member/id is derived only from the lineage, the members and their labels, so it is never ahead of the log.
-//     TestOtherCommandsAndLaterEntriesWaitForSync checks that their entries wait.
+//     checkChangeSynced checks that their entries wait.
 //   - A snapshot waits until its last entry is synced (fsmSnapshot.Persist). Checked by checkSnapshotSynced.
 //   - The files of a restarted member are thus those of a follower that has fallen behind, and it has acknowledged no later
 //     entry to a leader. It is therefore not mistaken for a member that has lost its log. Checked by checkAcknowledged.
