@@ -50,6 +50,8 @@ func TestSimulatedMachinesAreUpdatedOnMembershipChange(t *testing.T) {
 	n.table(t, 9, map[int]string{0: "a", 1: "b", 2: "c"})
 	n.table(t, 8, map[int]string{0: "a"})
 	assert.Equal(t, "b", m[1].membership.id, "an older table is ignored")
+	n.s.startIfDown(m[2])
+	assert.Nil(t, m[2].proc, "an added machine waits for its new flags")
 	advance(t, n.s.w, 1e9)
 	assert.NotNil(t, m[2].proc)
 	assert.Equal(t, []jepsen.Joined{{Member: "m3", At: w.joined[0].At}}, w.joined)

@@ -194,8 +194,9 @@ func (s *scenario) start(m *machine) {
 
 // startIfDown starts a member that is down, unless it is meant to stay down.
 func (s *scenario) startIfDown(m *machine) {
-	if m.proc != nil || s.w.Now() < m.cond.downUntil || m.membership.outside && m.Incarnation == 0 ||
-		m.node != nil && m.node.held || s.w.core.excludes(m) {
+	// A spare has no flags for its first start until join sets them.
+	unusedSpare := m.Incarnation == 0 && (m.membership.outside || m.membership.waits)
+	if m.proc != nil || s.w.Now() < m.cond.downUntil || unusedSpare || m.node != nil && m.node.held || s.w.core.excludes(m) {
 		return
 	}
 	s.w.core.starting(m)
