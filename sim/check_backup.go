@@ -107,7 +107,7 @@ func (c *backupChecker) uploadedLog(r objects.Request) (_ replay.LogFile, ok boo
 }
 
 // checkContinues checks that a running uploader skips no entry that its log still has, even if a snapshot covers that entry.
-// The lag would rarely show that, because the next snapshot is never far away.
+// The lag would rarely show that, because the next snapshot closes the gap.
 func (c *backupChecker) checkContinues(r objects.Request) {
 	file, ok := c.uploadedLog(r)
 	previous := c.uploaded[r.Client]
@@ -229,13 +229,15 @@ func (c *backupChecker) mayNeedBase() bool {
 }
 
 // awaitLastWrite is called when the clients have exited. Whatever the faults have done to the backup, it must catch up.
+// The exception is a lost file or a late deletion, which a leader need not notice before its next snapshot.
 func (c *backupChecker) awaitLastWrite() {
 	w := c.w
 	applied := w.applied
-	deadline := w.Now() + int64(w.plan.RecoveryLimit()+w.plan.Knobs.Schedule.Interval)
+	deadline := w.Now() + int64(w.plan.RecoveryLimit()+w.plan.BasePause())
 	w.await(func() bool { return c.recoverable() >= applied || w.Now() >= deadline }, func() {
 		c.done = true
-		if c.recoverable() < applied {
+		mayBeUnnoticed := w.plan.HasHourlySnapshots() && c.unnoticedAt > 0 && uint64(c.newestBase.Index) <= c.unnoticedAt
+		if c.recoverable() < applied && !mayBeUnnoticed {
 			c.violate(anomaly.Unavailability, "the snapshot location is stuck at entry %d of %d, although all faults have been healed",
 				c.recoverable(), applied)
 		}

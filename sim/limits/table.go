@@ -76,6 +76,8 @@ var ofReplica = []Limit{
 	// Few events are evicted before they are read. At the lowest value, each of them overflows the backlog.
 	{Package: "node/internal/watch", Const: "maxBacklogBytes", Low: 128, High: 4 << 10},
 	{Package: "node/internal/watch", Const: "chunkBytes", Low: 64, High: 2 << 10},
+	{Package: "node/backup/schedule", Const: "basePause", Type: "time.Duration", Low: 3 * second, High: 12 * second, Unreached: uncompared},
+	{Package: "node/backup/schedule", Const: "maxRetryPause", Type: "time.Duration", Low: 3 * second, High: 12 * second, Unreached: uncompared},
 	{Package: "node/health", Const: "auditInterval", Type: "time.Duration", Low: second / 8, High: 8 * second, Unreached: uncompared},
 	{Package: "node/internal/timing", Const: "baseRequestTimeout", Type: "time.Duration", Low: second / 4, High: 2 * second, Unreached: uncompared},
 	{Package: "node/internal/replica", Const: "restoreIdleTimeout", Type: "time.Duration", Low: second / 4, High: 4 * second},

@@ -1,14 +1,18 @@
 package plan
 
 import (
+	"cmp"
 	"time"
 
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 )
 
-// longestBackupRun bounds the memory of the host, which keeps every file that was uploaded.
-const longestBackupRun = 10 * time.Minute
+const (
+	// longestBackupRun bounds the memory of the host, which keeps every file that was uploaded.
+	longestBackupRun        = 10 * time.Minute
+	longestSnapshotInterval = time.Hour
+)
 
 // drawBackup decides whether the members have a snapshot location. If the options specify the traffic or the faults, they
 // must include a fault of the location.
@@ -30,6 +34,27 @@ func (p *Plan) drawBackup(o *Options) {
 	if p.hasRareSnapshots() {
 		k.TrailingBytes = replicaDefaults.TrailingBytes
 	}
+}
+
+// drawHourlySnapshots decides whether the interval of the snapshots is longer than the run. Frequent snapshots close every gap
+// in the backup, and so hide bugs in the code that must close it in production. Only the pauses of that code are shortened.
+// It is called after resolveConflicts, which could drop those limits.
+func (p *Plan) drawHourlySnapshots(s seed) {
+	if p.Knobs.Schedule.Enabled() && s.enables("hourly snapshots", 50) {
+		p.Knobs.Schedule.Interval = longestSnapshotInterval
+		p.reduceLimit(s, basePause)
+		p.reduceLimit(s, maxRetryPause)
+	}
+}
+
+// HasHourlySnapshots reports whether the run ends before a second scheduled snapshot is due.
+func (p *Plan) HasHourlySnapshots() bool { return p.Knobs.Schedule.Interval == longestSnapshotInterval }
+
+// BasePause returns how long a leader that has noticed a gap in the backup may wait before it saves a snapshot.
+func (p *Plan) BasePause() time.Duration {
+	interval := int64(p.Knobs.Schedule.Interval)
+	pause := max(cmp.Or(p.Limit(basePause), interval), cmp.Or(p.Limit(maxRetryPause), interval))
+	return time.Duration(min(pause, interval))
 }
 
 func (p *Plan) hasRareSnapshots() bool {

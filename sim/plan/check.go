@@ -141,7 +141,7 @@ func (p *Plan) bounds() []bound {
 		{name: "knobs.trailing_bytes", is: signed(k.TrailingBytes), lo: 1, hi: disk.MaxBytes},
 		{name: "knobs.snapshot_check", is: int64(k.SnapshotCheck), lo: minPlanTick, hi: maxPlanTick},
 		{name: "knobs.segment_bytes", is: int64(k.SegmentBytes), lo: 1, hi: disk.MaxBytes},
-		{name: "knobs.schedule.interval", is: int64(k.Schedule.Interval), lo: minInterval, hi: maxPlanTick},
+		{name: "knobs.schedule.interval", is: int64(k.Schedule.Interval), lo: minInterval, hi: int64(longestSnapshotInterval)},
 		{name: "knobs.schedule.log_interval", is: int64(k.Schedule.LogInterval), lo: minInterval, hi: maxPlanTick},
 		{name: "knobs.schedule.retain", is: int64(k.Schedule.Retain), hi: maxOperations},
 		{name: "priorities.steps", is: p.Priorities.Steps, hi: maxSteps},

@@ -47,6 +47,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"idle end":             p.Lingers,
 		"restores":             p.Restores,
 		"backups":              p.Backups,
+		"hourly snapshots":     p.HasHourlySnapshots(),
 		"large values":         p.BulkBytes > 0,
 		"longest values":       p.LongestValues,
 		"bursts":               p.RoundNanos > 0,

@@ -45,6 +45,7 @@ func Draw(o Options) Plan {
 	}
 	p.LivenessMode = o.allowsLivenessMode() && p.Nodes > 1
 	p.resolveConflicts()
+	p.drawHourlySnapshots(s)
 	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond)
 	return p
 }

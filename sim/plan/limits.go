@@ -25,6 +25,8 @@ const (
 	v3DefaultRetention = "kernel.DefaultRetention"
 	v3BlockEvents      = "kernel/mvcc.maxBlockEvents"
 	v3BlockBytes       = "kernel/mvcc.maxBlockBytes"
+	basePause          = "node/backup/schedule.basePause"
+	maxRetryPause      = "node/backup/schedule.maxRetryPause"
 )
 
 // drawLimits chooses the store's limits to reduce.
