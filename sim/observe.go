@@ -236,7 +236,11 @@ func (w *world) notedStamps(p *process, b []byte) error {
 
 // readClock records the wall clock of a machine; see jepsen.Run.Clocks.
 func (w *world) readClock(m *machine) {
-	m.clockReadings = append(m.clockReadings, jepsen.ClockReading{At: w.Now(), UnixMilli: m.WallClock().UnixMilli()})
+	at := w.Now()
+	if m.proc != nil {
+		at = max(at, m.proc.Now()) // a process and its clock run ahead of the world during a turn
+	}
+	m.clockReadings = append(m.clockReadings, jepsen.ClockReading{At: at, UnixMilli: m.WallClock().UnixMilli()})
 }
 
 func (w *world) notedAccess(p *process, b []byte) error {
