@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -61,13 +62,28 @@ type entry struct {
 	commands  []decodedCommand
 }
 
-// EntryUnixMilli returns the leader's wall clock in a batch entry, for diagnostics. It returns 0 for any other input.
-func EntryUnixMilli(b []byte) int64 {
-	e, err := decodeEntry(b, nil)
-	if err != nil {
-		return 0
+// EntryTime holds the leader's clock readings in an entry.
+type EntryTime struct {
+	Session ClockSession
+	// Opens reports whether the entry opens the session. Otherwise it is a batch, and Elapsed is as in [AppendBatch].
+	Opens   bool
+	Elapsed clustertime.Time
+	// UnixMilli is the leader's wall clock.
+	UnixMilli int64
+}
+
+// DecodeEntryTime decodes the clock readings of a log entry, for diagnostics. It fails like [State.Apply], but does not
+// decode the commands.
+func DecodeEntryTime(b []byte) (EntryTime, error) {
+	r := wire.Reader{Rest: b}
+	e, err := readEntryHeader(&r)
+	if err := cmp.Or(err, r.Err); err != nil {
+		return EntryTime{}, err
 	}
-	return e.unixMilli
+	if e.kind == kindSession {
+		return EntryTime{Session: e.session, Opens: true, UnixMilli: e.wall / 1e6}, nil
+	}
+	return EntryTime{Session: e.session, Elapsed: e.elapsed, UnixMilli: e.unixMilli}, nil
 }
 
 // EntryCommands decodes the commands of a log entry, for diagnostics. Their strings may point into b.

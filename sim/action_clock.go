@@ -26,8 +26,14 @@ func stallClock(n *nemesis, m *machine, nanos int64) {
 }
 
 func clockStep(n *nemesis, f *injection) (string, func()) {
-	n.s.w.readClock(f.target)
-	f.target.StepClock(int64(f.Step))
-	n.s.w.readClock(f.target)
+	f.target.stepClock(f.Step)
 	return fmt.Sprintf("the wall clock of %s jumps by %v", f.target.Name, f.Step.Round(time.Millisecond)), nil
+}
+
+// stepClock moves a member's wall clock, and records the step for the checkers.
+func (m *machine) stepClock(step time.Duration) {
+	m.w.readClock(m)
+	m.StepClock(int64(step))
+	m.w.readClock(m)
+	m.steppedNanos += int64(step.Abs())
 }

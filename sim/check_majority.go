@@ -91,6 +91,9 @@ func (p *process) timeSync(now int64) {
 	if took >= int64(slowSync) && len(p.led) > 0 && pending[len(pending)-1].term == p.led[len(p.led)-1].term {
 		p.m.w.slowSyncs = append(p.m.w.slowSyncs, jepsen.Stall{From: now - took, To: now})
 	}
+	if took >= int64(slowSync) {
+		p.slowSyncsNanos += took
+	}
 	p.syncedAt = now
 	p.lastSyncNanos = took
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"holdfast/jepsen"
+	"holdfast/kernel"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
 	"holdfast/transport/link"
@@ -74,6 +75,25 @@ func TestConfirmationCountsOnceItHasArrived(t *testing.T) {
 	back.arrived(1)
 	leader.checkReadServed(5, 5, read)
 	require.Empty(t, r.violations)
+}
+
+func TestOnlyRoutineCommandsMayBeAppliedBeforeTheirSync(t *testing.T) {
+	r, p := newLeading(t)
+	p.durable.pending = []pendingEntry{{logEntry: logEntry{index: 7, term: 2}}}
+	apply := func(index uint64, c kernel.Command) {
+		encoded, err := kernel.AppendCommand(nil, c)
+		require.NoError(t, err)
+		require.NoError(t, p.durable.noteCommands(kernel.AppendBatch(nil, kernel.ClockSession{Term: 2}, 0, 0, [][]byte{encoded})))
+		p.checkChangeSynced(index)
+	}
+	apply(6, &kernel.SetQuota{})
+	apply(7, &kernel.RevokeLease{ID: 1})
+	apply(7, &kernel.SetLabel{Name: kernel.LabelLastSnapshot})
+	require.Empty(t, r.violations)
+	apply(7, &kernel.SetLabel{Member: 1, Name: kernel.LabelRack})
+	r.takeViolation("changes the label rack")
+	apply(8, &kernel.DeleteSecret{Name: "s"})
+	r.takeViolation("DeleteSecret")
 }
 
 func TestChangeNeedsNewResponsesFromResultingVoters(t *testing.T) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen/anomaly"
+	"holdfast/kernel"
 	"holdfast/sim/disk"
 )
 
@@ -164,9 +166,27 @@ func (p *process) noteAppendArrived(previous, last uint64) {
 	}
 }
 
-// checkChangeSynced is called when a member has applied an entry. It checks that a power cut cannot undo a change of the
-// members, the Raft configuration, the users or the roles, or a restore. It observes the entry's effect, and so does not
-// depend on the kernel's list of routine commands.
+// noteCommands records whether an applied entry has a command that changes more than keys, leases and logins. It has its own
+// list, so that it does not depend on the kernel's list of routine commands.
+func (d *durability) noteCommands(entry []byte) error {
+	commands, err := kernel.EntryCommands(entry)
+	for _, c := range commands {
+		switch c := c.(type) {
+		case *kernel.KeyCommand, *kernel.Expire, *kernel.PutLogin, kernel.V3Command:
+		case *kernel.SetLabel:
+			if !slices.Contains([]string{kernel.LabelLastBackup, kernel.LabelLastSnapshot, kernel.LabelSnapshotLevel}, c.Name) {
+				d.changed = "the label " + c.Name
+			}
+		default:
+			d.changed = cmp.Or(d.changed, fmt.Sprintf("the state by a %T", c))
+		}
+	}
+	return err
+}
+
+// checkChangeSynced is called when a member has applied an entry. It checks that a power cut cannot undo a change of anything
+// that the member relies on without a leader: the members and their labels, the Raft configuration, the users and roles, the
+// settings, the secrets, the lineage, or a restore.
 func (p *process) checkChangeSynced(index uint64) {
 	d := &p.durable
 	if d.changed != "" && d.hasUnsynced(index) {

@@ -287,7 +287,7 @@ func (f *formation) correctClocks() {
 	}
 	for _, m := range f.servers() {
 		if offset := m.ClockOffset(); time.Duration(offset).Abs() > tolerance {
-			m.StepClock(-offset)
+			m.stepClock(time.Duration(-offset))
 			f.w.log(m.Name, "clock", "an operator corrects the wall clock")
 		}
 	}

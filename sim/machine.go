@@ -47,6 +47,7 @@ type machine struct {
 	corruptionDraws uint64
 
 	clockReadings []jepsen.ClockReading
+	steppedNanos  int64 // the total distance of the steps of the wall clock, in either direction
 }
 
 // process is a simulated process and its reported state. It implements engine.Hooks.
@@ -62,6 +63,8 @@ type process struct {
 	unsynced       uint64             // index of the first entry that the process has not synced, or 0 before it stores any
 	syncedAt       int64              // when the last sync of the log ended
 	lastSyncNanos  int64              // how long that sync took
+	slowSyncsNanos int64              // the total duration of its slow syncs; see slowSync
+	sampledDisk    bool               // has measured its idle disk since it started Raft
 	term           uint64             // last reported Raft term
 	last           logEntry           // last applied entry
 	logFailure     string             // describes the failed log write or sync, if any
@@ -218,6 +221,7 @@ func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 	p.checkLogFailure(op, path, errno)
 	if errno == 0 {
 		p.durable.noteFile(op, path)
+		p.noteDiskSample(path)
 	}
 	if errno == 0 && op == disk.OpRename {
 		p.checkSnapshotSynced(path)

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -117,6 +118,7 @@ func (w *world) notedRole(p *process, text string) error {
 			w.leader = p.m
 		}
 		w.counts.Leaders++
+		w.clusterTime.noteElection(p, r.Term)
 		w.onTransition(p.m)
 		w.onEvent(fault.Elected, p.m)
 	case w.leader == p.m:
@@ -187,6 +189,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	} else {
 		if p.durable.hasUnsynced(c.LogIndex) {
 			w.onEvent(fault.EarlyApply, p.m)
+			err = p.durable.noteCommands(a.Entry)
 		}
 		w.configurations.commits(c.Term)
 		if !p.applied && p.m.Incarnation > 1 {
@@ -203,6 +206,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		if !c.Restored {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
+		err = errors.Join(err, w.clusterTime.check(p, a))
 		w.applied = c.LogIndex
 		w.onEvent(fault.Commit, p.m)
 	}
@@ -226,7 +230,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		w.onEvent(fault.RestoreApplied, p.m)
 	}
 	w.mixedCommit(p, c.Restored)
-	return nil
+	return err
 }
 
 func (w *world) notedStamps(p *process, b []byte) error {

@@ -55,6 +55,8 @@ type world struct {
 	// dnsOutages counts the active DNS outages of each variant.
 	dnsOutages map[fault.Variant]int
 
+	clusterTime clusterTimeChecker
+
 	onEnd         func(*machine, engine.Exit) // called when a process exits
 	crashes       []anomaly.Finding           // unexpected process exits
 	violations    []anomaly.Finding           // invariant violations detected by the host

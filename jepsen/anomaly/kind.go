@@ -43,6 +43,7 @@ const (
 	WrongTTL        Kind = "incorrect TTL"
 	PhantomLease    Kind = "phantom lease"
 	ClockJump       Kind = "clock jump"
+	StoppedClock    Kind = "stopped clock"
 	WrongTimestamp  Kind = "incorrect timestamp"
 )
 
@@ -123,6 +124,7 @@ var guarantees = map[Kind]string{ // never iterated
 	WrongTTL:        "The remaining TTL must follow from the last write or renewal.",
 	PhantomLease:    "A lease must exist only between its grant and its end.",
 	ClockJump:       "Cluster time, which expires keys, must not run faster than real time.",
+	StoppedClock:    "Cluster time must follow the leader's clock, except while the leader's disk stalls.",
 	WrongTimestamp:  "A change must record the time on the leader's clock.",
 
 	UnauthorizedAccess: "A request must be denied unless the permissions in effect allow it.",

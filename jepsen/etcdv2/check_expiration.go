@@ -23,8 +23,8 @@ func (p *replay) isAdopted(w wallClock) bool {
 	if p.entryClocks == nil {
 		p.entryClocks = map[wallClock]bool{}
 		for _, k := range p.log.entries {
-			if unixMilli := kernel.EntryUnixMilli(k.Entry); unixMilli != 0 {
-				p.entryClocks[wallClock{session: k.Session, offset: unixMilli*int64(time.Millisecond) - k.Now}] = true
+			if t, err := kernel.DecodeEntryTime(k.Entry); err == nil && !t.Opens && t.UnixMilli != 0 {
+				p.entryClocks[wallClock{session: k.Session, offset: t.UnixMilli*int64(time.Millisecond) - k.Now}] = true
 			}
 		}
 	}

@@ -104,6 +104,20 @@
 // overlap. If N was elected before the read arrived, every majority includes a voter that no longer confirms T.
 // The order of the changes is checked by checkSingleChange, and the choice of the configuration by checkReadIndex.
 //
+// # Cluster time
+//
+// Keys and leases expire by cluster time, which the leader measures with its monotonic clock (write_session.go). It never
+// runs faster than that clock, and stops only while clients cannot renew their leases:
+//
+//   - A leader opens its clock session after its election, and only the entries of the open session advance cluster time.
+//     Checked by checkElapsed and checkAdvance.
+//   - An entry records no more than the time since the opening. Checked by checkElapsed.
+//   - It omits only the time in which the leader's disk was overdue since then. Checked by checkElapsed.
+//   - It omits all of that time. Checked by overdueSyncs, but only in harmless runs, because the host does not know how far
+//     a slow disk has raised the timeout.
+//   - The clock is read after the last command has joined the entry. Checked by checkExpiration in jepsen/etcdv2, and by
+//     checkStamps in jepsen/suite.
+//
 // # Inconsistent data
 //
 //   - Conflict: a leader requests the deletion of committed entries, so it has lost entries or belongs to another

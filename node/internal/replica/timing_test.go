@@ -164,6 +164,22 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 	})
 }
 
+func TestStallBeforeElectionDoesNotDelayExpiry(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		h := newHungFollower(t)
+		h.awaitCatchUp()
+		h.eventually("it leads", func() bool {
+			_ = h.follower.RequestTransfer(t.Context(), h.follower.cfg.ID) // retried
+			return h.follower.roster.IsLeader()
+		})
+		require.Greater(t, h.follower.timing.OverdueTime(), hangTime/2)
+
+		h.propose(h.follower, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 2})
+		time.Sleep(2*time.Second + 2*DefaultTick)
+		assert.NotEqual(t, "held", value(h.follower.localView(), "/lock"))
+	})
+}
+
 // A member whose disk stalls is not ready. The others continue without it, and report the cause.
 func TestClusterContinuesWhenOneDiskStalls(t *testing.T) {
 	for offset, role := range []string{"leader", "follower"} {
