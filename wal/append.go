@@ -115,20 +115,21 @@ func (l *Log) append(entries []*raft.Log, first uint64, offset int64) ([]segment
 	var written []segment
 	writtenBytes := 0
 	buffered := 0 // the size of the records in l.tidwallBatch
+	maxBuffered := maxWriteBytes(l.opts.SegmentBytes)
 	oversized := false
 
 	for _, e := range entries {
 		entrySize := entryBytes(e)
 		recordSize := prefixLen(entrySize) + entrySize
 		// A large batch takes several writes, so that their buffers can be reused. It still takes one sync.
-		if buffered > 0 && buffered+recordSize > scratchBytes {
+		if buffered > 0 && buffered+recordSize > maxBuffered {
 			if err := l.writeBuffered(); err != nil {
 				return nil, err
 			}
 			buffered = 0
 		}
 		buffered += recordSize
-		oversized = oversized || recordSize > scratchBytes
+		oversized = oversized || recordSize > maxBuffered
 
 		framePos := offset + int64(prefixLen(entrySize))
 		lag := commitLag(e.Index, l.commit.Load())

@@ -24,6 +24,13 @@ const (
 
 	// readAheadBytes limits a read of several records from a segment. A restart and lagging followers read sequentially.
 	readAheadBytes = 256 << 10
-	// scratchBytes limits one write of several entries, and so the buffers that are kept for the next StoreLogs call.
-	scratchBytes = 4 << 20
+	// scratchBytes and minScratchBytes are the bounds of maxWriteBytes.
+	scratchBytes    = 4 << 20
+	minScratchBytes = 64 << 10
 )
+
+// maxWriteBytes limits one write of several entries, and so the buffers that are kept for the next StoreLogs call. It
+// follows the segment size, which is lower on a member with little memory.
+func maxWriteBytes(segmentBytes int) int {
+	return min(max(segmentBytes/4, minScratchBytes), scratchBytes)
+}

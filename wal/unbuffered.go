@@ -58,7 +58,7 @@ func (l *unbufferedLog) WriteBatch(b *tidwall.Batch) error {
 	} else {
 		l.options.SegmentSize = l.segmentBytes // the batch has filled the segment
 	}
-	if len(written) <= scratchBytes {
+	if len(written) <= maxWriteBytes(l.segmentBytes) {
 		*after = written[:0] // the next batch reuses the buffer
 	}
 	return nil

@@ -133,7 +133,7 @@ const (
 	// fullBufferBytes is the total size of the buffers when none is halved. The batcher's and the forwarding client's queues
 	// are halved too, but are not included: the members that received the writes count them as client memory.
 	fullBufferBytes = 16<<20 + // the log's cache, which shares its entries with the batcher's entries in flight
-		8<<20 + // the log's two write buffers, which hold at most one segment each
+		8<<20 + // the log's two write buffers, each a quarter of a segment
 		16<<20 + // the replication windows of two followers
 		24<<20 + // the backlog and the event cache of the v2 watches
 		32<<20 // the backlog of the v3 watches
