@@ -178,7 +178,7 @@ func (d *durability) noteCommands(entry []byte) error {
 				d.changed = "the label " + c.Name
 			}
 		default:
-			d.changed = cmp.Or(d.changed, fmt.Sprintf("the state by a %T", c))
+			d.changed = cmp.Or(d.changed, fmt.Sprintf("the state with a command of type %T", c))
 		}
 	}
 	return err

@@ -1,13 +1,17 @@
 package sim
 
 import (
+	"math"
 	"strings"
 	"time"
 
 	"holdfast/jepsen/anomaly"
 	"holdfast/kernel"
+	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
+
+	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
 // This file checks the section "Cluster time" in the comment of package replica. The history checkers would notice most
@@ -27,6 +31,7 @@ type clusterTimeChecker struct {
 // election describes a leader at the start of its term.
 type election struct {
 	leader                       *process
+	at                           int64
 	unixMilli                    int64 // its wall clock
 	slowSyncsNanos, steppedNanos int64 // see process and machine
 }
@@ -45,16 +50,21 @@ func (c *clusterTimeChecker) noteElection(p *process, term uint64) {
 	}
 	c.elections[term] = election{
 		leader:         p,
+		at:             p.Now(),
 		unixMilli:      p.m.WallClock().UnixMilli(),
 		slowSyncsNanos: p.slowSyncsNanos,
 		steppedNanos:   p.m.steppedNanos,
 	}
 }
 
-// noteDiskSample records whether a disk operation belongs to a write with which a member measures its slow disk.
-func (p *process) noteDiskSample(file string) {
-	if p.checked && strings.HasSuffix(file, "/probe") {
-		p.sampledDisk = true
+// noteDiskSample follows the writes with which a member measures its idle disk. Each ends with a sync or an error.
+func (p *process) noteDiskSample(op disk.Op, file string, errno sys.Errno) {
+	switch {
+	case !strings.HasSuffix(file, "/probe"):
+	case errno != 0 || op == disk.OpSync:
+		p.sampledUntil = p.Now()
+	case op == disk.OpOpen:
+		p.sampledUntil = math.MaxInt64
 	}
 }
 
@@ -123,8 +133,9 @@ func (c *clusterTimeChecker) checkElapsed(e election, index uint64, t kernel.Ent
 	}
 	stalled := time.Duration(p.slowSyncsNanos - e.slowSyncsNanos + p.pendingSyncNanos(p.m.w.Now()))
 	stalled += stalled * engine.MaxDriftPPM / 1e6
-	// The host does not time the samples of the disk, which can be overdue too.
-	if passed := since(opened.lastMilli); elapsed < passed-stalled-tolerance && !p.sampledDisk {
+	// A sample of the disk can be overdue too. The host cannot tell exactly when its goroutine begins and ends it.
+	sampled := p.sampledUntil > 0 && p.sampledUntil > e.at-int64(slowSync)
+	if passed := since(opened.lastMilli); elapsed < passed-stalled-tolerance && !sampled {
 		p.violate(anomaly.StoppedClock, "counted only %v of %v in entry %d, although its syncs have stalled for only %v in this term",
 			elapsed, passed, index, stalled)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
+	"holdfast/sim/disk"
 	"holdfast/sim/internal/note"
 
 	"github.com/stretchr/testify/require"
@@ -25,7 +26,7 @@ func TestClusterTimeMustFollowLeaderClock(t *testing.T) {
 		"earlier stall":        {elapsed: 7 * s, now: 7 * s, want: "counted only 7s of 10s"},
 		"stall in the term":    {elapsed: 7 * s, now: 7 * s, during: func(p *process) { p.slowSyncsNanos += int64(4 * s) }},
 		"stall counted twice":  {elapsed: 4 * s, now: 4 * s, during: func(p *process) { p.slowSyncsNanos += int64(4 * s) }, want: "counted only"},
-		"sample of the disk":   {elapsed: 7 * s, now: 7 * s, during: func(p *process) { p.noteDiskSample("m1.data/member/probe") }},
+		"sample of the disk":   {elapsed: 7 * s, now: 7 * s, during: func(p *process) { p.noteDiskSample(disk.OpOpen, "m1.data/member/probe", 0) }},
 		"step of the clock":    {elapsed: 11 * s, now: 11 * s, during: func(p *process) { p.m.stepClock(-s) }},
 		"early opening":        {opened: -s, elapsed: 10 * s, now: 10 * s, want: "1s before its election"},
 		"ignored entry":        {elapsed: 10 * s, want: "left cluster time at 0s"},

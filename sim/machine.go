@@ -64,7 +64,7 @@ type process struct {
 	syncedAt       int64              // when the last sync of the log ended
 	lastSyncNanos  int64              // how long that sync took
 	slowSyncsNanos int64              // the total duration of its slow syncs; see slowSync
-	sampledDisk    bool               // has measured its idle disk since it started Raft
+	sampledUntil   int64              // when its last sample of the disk ended, or math.MaxInt64 during one
 	term           uint64             // last reported Raft term
 	last           logEntry           // last applied entry
 	logFailure     string             // describes the failed log write or sync, if any
@@ -219,9 +219,9 @@ func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 		p.m.allowExit("a full disk", p.Now())
 	}
 	p.checkLogFailure(op, path, errno)
+	p.noteDiskSample(op, path, errno)
 	if errno == 0 {
 		p.durable.noteFile(op, path)
-		p.noteDiskSample(path)
 	}
 	if errno == 0 && op == disk.OpRename {
 		p.checkSnapshotSynced(path)

@@ -155,7 +155,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Addrs:          map[string]string{},
 		Complete:       finished,
 		MinRingBytes:   w.plan.Limit(plan.MinHistoryBytes),
-		SmallLimits:    len(w.plan.Limits) > 0,
+		SmallLimits:    w.plan.HasSmallLimits(),
 		AutoCompaction: w.plan.AutoCompaction(),
 		SmallBacklog:   w.plan.Limit(plan.V3BacklogBytes) > 0,
 	}

@@ -59,6 +59,11 @@ func (p *Plan) Limit(name string) int64 {
 	return 0
 }
 
+// HasSmallLimits reports whether the plan reduces any limit that can affect clients. The pauses of the backup cannot.
+func (p *Plan) HasSmallLimits() bool {
+	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool { return v.Limit != basePause && v.Limit != maxRetryPause })
+}
+
 // KernelLimits returns the plan's overrides for the limits of the state machine.
 func (p *Plan) KernelLimits() []limits.Value {
 	return slices.DeleteFunc(slices.Clone(p.Limits), func(v limits.Value) bool { return !strings.HasPrefix(v.Limit, "kernel") })

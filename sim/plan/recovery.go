@@ -26,7 +26,7 @@ func MeasuredFaults() []string {
 // IsMeasured reports whether the times of a run are representative. They are not if a limit is artificially small, or if
 // the majority is slow.
 func (p *Plan) IsMeasured() bool {
-	return len(p.Limits) == 0 && p.Slowdown.Step() == 0 && !p.WorkTakesTime && !p.PreemptsOften
+	return !p.HasSmallLimits() && p.Slowdown.Step() == 0 && !p.WorkTakesTime && !p.PreemptsOften
 }
 
 // IsRecoveryRun reports whether the run measures recovery times. It has the default settings, and one fault at a time. In

@@ -106,15 +106,16 @@
 //
 // # Cluster time
 //
-// Keys and leases expire by cluster time, which the leader measures with its monotonic clock (write_session.go). It never
-// runs faster than that clock, and stops only while clients cannot renew their leases:
+// Keys and leases expire by cluster time, which the leader measures with its monotonic clock (write_session.go). Cluster time
+// never runs faster than that clock, and stops only while clients cannot renew their leases:
 //
-//   - A leader opens its clock session after its election, and only the entries of the open session advance cluster time.
-//     Checked by checkElapsed and checkAdvance.
+//   - A leader opens its clock session after its election. Only the entries of the open session advance cluster time, and only
+//     a restore of the whole store sets it. Checked by checkElapsed and checkAdvance.
 //   - An entry records no more than the time since the opening. Checked by checkElapsed.
-//   - It omits only the time in which the leader's disk was overdue since then. Checked by checkElapsed.
-//   - It omits all of that time. Checked by overdueSyncs, but only in harmless runs, because the host does not know how far
-//     a slow disk has raised the timeout.
+//   - An entry omits only the time since the opening in which the leader's disk was overdue. Checked by checkElapsed, unless
+//     the leader has sampled its idle disk in this term.
+//   - An entry omits all of the overdue time. Checked by overdueSyncs, but only in runs without lasting faults, because the
+//     host cannot tell how far a slow disk has raised the timeout.
 //   - The clock is read after the last command has joined the entry. Checked by checkExpiration in jepsen/etcdv2, and by
 //     checkStamps in jepsen/suite.
 //
