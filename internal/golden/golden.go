@@ -1,6 +1,7 @@
 package golden
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"os"
@@ -44,6 +45,31 @@ func (s *Section) Add(name string, encoded []byte, values ...any) {
 // Check compares s with the named section of a file, which is in the txtar format. With -rewrite, it replaces that section.
 func (s *Section) Check(t *testing.T, file, name string) {
 	t.Helper()
+	if changes := s.compare(t, file, name, func([]byte) bool { return *Rewrite }); changes != nil {
+		t.Errorf("section %q has changed, which may break other builds; see \"Changing a format\" in CONTRIBUTING.md\n%.4000s", name, changes)
+	}
+}
+
+// CheckFrozen is like [Section.Check], but -rewrite can only add lines to the end of the section. The failure for any other
+// change includes advice.
+func (s *Section) CheckFrozen(t *testing.T, file, name, advice string) {
+	t.Helper()
+	onlyGrew := false
+	changes := s.compare(t, file, name, func(stored []byte) bool {
+		onlyGrew = bytes.HasPrefix(s.text, stored)
+		return *Rewrite && onlyGrew
+	})
+	if onlyGrew {
+		advice = "to add the new lines, run: make golden"
+	}
+	if changes != nil {
+		t.Errorf("section %q has changed; %s\n%.4000s", name, advice, changes)
+	}
+}
+
+// compare returns the differences between a stored section and s, or nil. If replace returns true, it stores s instead.
+func (s *Section) compare(t *testing.T, file, name string, replace func(stored []byte) bool) (changes []byte) {
+	t.Helper()
 	path := filepath.Join(root(t), file)
 	archive, err := txtar.ParseFile(path)
 	require.NoError(t, err)
@@ -51,12 +77,12 @@ func (s *Section) Check(t *testing.T, file, name string) {
 	if !found {
 		archive.Files = slices.Insert(archive.Files, i, txtar.File{Name: name})
 	}
-	if *Rewrite {
-		archive.Files[i].Data = s.text
-		require.NoError(t, os.WriteFile(path, txtar.Format(archive), 0o644))
-	} else if changes := diff.Diff(file, archive.Files[i].Data, "this build", s.text); changes != nil {
-		t.Errorf("section %q has changed, which may break other builds; see \"Changing a format\" in CONTRIBUTING.md\n%.4000s", name, changes)
+	if stored := archive.Files[i].Data; !replace(stored) {
+		return diff.Diff(file, stored, "this build", s.text)
 	}
+	archive.Files[i].Data = s.text
+	require.NoError(t, os.WriteFile(path, txtar.Format(archive), 0o644))
+	return nil
 }
 
 // root returns the root of the repository.
