@@ -40,7 +40,7 @@ func (p *Plan) drawBackup(o *Options) {
 // in the backup, and so hide bugs in the code that must close it in production. Only the pauses of that code are shortened.
 // It is called after resolveConflicts, which could drop those limits.
 func (p *Plan) drawHourlySnapshots(s seed) {
-	if p.Knobs.Schedule.Enabled() && s.enables("hourly snapshots", 50) {
+	if p.Knobs.Schedule.Enabled() && s.enables("hourly snapshots", 60) {
 		p.Knobs.Schedule.Interval = longestSnapshotInterval
 		p.reduceLimit(s, basePause)
 		p.reduceLimit(s, maxRetryPause)
