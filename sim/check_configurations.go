@@ -130,7 +130,7 @@ func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 	if own.leads != c.Term {
 		return
 	}
-	if !lc.configurations.terms[c.Term] {
+	if !lc.configurations.terms[c.Term] && !p.hasReplicatedOwnEntry(c.Term) {
 		lc.w.violate(anomaly.UnsafeReconfiguration, p.m,
 			"%s, the leader of term %d, changed the configuration in entry %d before committing an entry of its own term",
 			p.m.Name, c.Term, c.Index)
@@ -141,6 +141,17 @@ func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 			"%s, the leader of term %d, changed the configuration in entry %d while the change in entry %d was uncommitted",
 			p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
 	}
+}
+
+// hasReplicatedOwnEntry reports whether a majority has acknowledged the first entry of a leader's term. That entry is then
+// committed, but no member reports it, because it has no commands.
+func (p *process) hasReplicatedOwnEntry(term uint64) bool {
+	l := p.leading()
+	if l == nil || l.term != term || p.durable.hasUnsynced(l.first) {
+		return false
+	}
+	count, voters := p.countVoters(l.latest().servers, func(id string) bool { return l.acknowledged[id] >= l.first })
+	return 2*count > voters
 }
 
 // checkUndone is called before a member overwrites its log starting at index first. If that deletes a configuration

@@ -96,6 +96,20 @@ func TestOnlyRoutineCommandsMayBeAppliedBeforeTheirSync(t *testing.T) {
 	r.takeViolation("DeleteSecret")
 }
 
+func TestEmptyFirstEntryAllowsChangeOfConfiguration(t *testing.T) {
+	r, leader := newLeading(t)
+	leader.m.configurations.leads = 2
+	change := &jepsen.Configuration{Index: 7, Term: 2}
+	leader.noteAcknowledgment("m2", &peerCall{term: 2, last: 4})
+	leader.noteAcknowledgment("m4", &peerCall{term: 2, last: 5})
+	r.checkSingleChange(leader, change)
+	r.takeViolation("before committing an entry of its own term")
+
+	leader.noteAcknowledgment("m2", &peerCall{term: 2, last: 5})
+	r.checkSingleChange(leader, change)
+	require.Empty(t, r.violations)
+}
+
 func TestChangeNeedsNewResponsesFromResultingVoters(t *testing.T) {
 	for _, change := range []note.MemberChange{
 		{Kind: note.Addition, ID: "m5"},
