@@ -17,6 +17,7 @@ import (
 	"holdfast/transport"
 	"holdfast/transport/link"
 	"holdfast/transport/peer"
+	"holdfast/wal"
 )
 
 // Default values for [Options].
@@ -125,8 +126,6 @@ type Config struct {
 	Log *logs.Logger
 
 	links *link.Manager // set by Open
-	// bufferShift is how often each buffer is halved, so that all of them fit in BufferBytes. It is set by complete.
-	bufferShift uint
 }
 
 const (
@@ -140,6 +139,19 @@ const (
 	// maxBufferShift keeps the buffers useful, however little memory there is.
 	maxBufferShift = 5
 )
+
+// bufferShift returns how many times each buffer is halved, so that all of them fit in BufferBytes.
+func (o *Options) bufferShift() (shift uint) {
+	for o.BufferBytes != 0 && shift < maxBufferShift && fullBufferBytes>>shift > o.BufferBytes {
+		shift++
+	}
+	return shift
+}
+
+// segmentBytes returns the size of a log segment, which also determines the size of the log's write buffers.
+func (o *Options) segmentBytes() int {
+	return max(cmp.Or(o.SegmentBytes, wal.DefaultSegmentBytes)>>o.bufferShift(), 1)
+}
 
 // complete returns a copy of c with defaults in place of the unset fields, or an error if a required field is missing.
 func (c Config) complete() (Config, error) {
@@ -166,9 +178,6 @@ func (c Config) complete() (Config, error) {
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
 	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
 	c.SnapshotCheck = positiveOr(c.SnapshotCheck, DefaultSnapshotCheck)
-	for c.BufferBytes != 0 && c.bufferShift < maxBufferShift && fullBufferBytes>>c.bufferShift > c.BufferBytes {
-		c.bufferShift++
-	}
 	if c.Meter == nil {
 		c.Meter = load.NewMeter()
 	}
@@ -203,7 +212,7 @@ func (o *Options) RequestTimeout() time.Duration {
 
 // watchLimits returns the limits of the watch hubs.
 func (c *Config) watchLimits() watch.Limits {
-	return watch.Limits{V3Bytes: int(min(c.WatchBytes, math.MaxInt)), BufferShift: c.bufferShift}
+	return watch.Limits{V3Bytes: int(min(c.WatchBytes, math.MaxInt)), BufferShift: c.bufferShift()}
 }
 
 // peers returns the client for RPCs to other members.

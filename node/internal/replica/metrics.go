@@ -287,7 +287,7 @@ func (r *Replica) queueMetrics(out *Metrics) {
 		Limit:    maxQueuedCommands,
 		Rejected: r.counters.queueRejected.Load(),
 	}
-	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes >> r.cfg.bufferShift}
+	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes >> r.cfg.bufferShift()}
 	out.InflightEntries = metric.Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
 

@@ -70,7 +70,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c.CommitTimeout = r.cfg.HeartbeatInterval * 2 / 3
 	// raft reads this many entries of up to 1 MiB for each request, even if only the first is sent, so they must fit in
 	// the log's cache. The transport reads the following ones itself.
-	c.MaxAppendEntries = max(16>>r.cfg.bufferShift, 1)
+	c.MaxAppendEntries = max(16>>r.cfg.bufferShift(), 1)
 	// Disable raft's own snapshot trigger in favor of the snapshotter.
 	c.SnapshotThreshold = math.MaxUint64
 	c.SnapshotInterval = 24 * time.Hour

@@ -321,7 +321,7 @@ func (r *Replica) connectTransport() (err error) {
 		CurrentTerm:      r.raft.term,
 		Servers:          r.raft.servers,
 		Log:              r.stores.log,
-		WindowShift:      r.cfg.bufferShift,
+		WindowShift:      r.cfg.bufferShift(),
 		CommitIndex:      r.raft.commitIndex,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
@@ -363,7 +363,7 @@ func (r *Replica) connectRequestPaths() {
 		waiting:    make(chan queuedChange, maxMemberChanges),
 	}
 	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
-	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices, cfg.bufferShift)
+	r.forwardClient = forward.NewClient(forwardFollower{r: r}, cfg.links, r.notices, cfg.bufferShift())
 	r.batcher.followers = forward.NewServer(forwardLeader{r: r}, cfg.links)
 	r.cfg.Mux.OnReject(r.peers.LogRejectedPeer)
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -44,9 +43,9 @@ type stores struct {
 // openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
 func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err error) {
 	st := &stores{state: s}
-	options.SegmentBytes = max(cmp.Or(cfg.SegmentBytes, wal.DefaultSegmentBytes)>>cfg.bufferShift, 1)
-	if cfg.bufferShift > 0 {
-		options.CacheBytes = wal.DefaultCacheBytes >> cfg.bufferShift
+	options.SegmentBytes = cfg.segmentBytes()
+	if cfg.bufferShift() > 0 {
+		options.CacheBytes = wal.DefaultCacheBytes >> cfg.bufferShift()
 	}
 	options.Logf = cfg.Log.Module("wal").Warnf
 	if st.log, err = wal.Open(filepath.Join(cfg.Dir, "log"), options); err != nil {

@@ -13,7 +13,6 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
-	"holdfast/wal"
 
 	"github.com/dustin/go-humanize"
 )
@@ -100,7 +99,7 @@ func (o *Options) DiskBytes(stateBytes uint64) uint64 { return o.reserveBytes(st
 func (o *Options) reserveBytes(stateBytes uint64, used diskUsage) uint64 {
 	// Even a small state can grow by the snapshot threshold before the next snapshot.
 	snapshot := max(stateBytes, cmp.Or(o.SnapshotBytes, DefaultSnapshotBytes))
-	segment := uint64(cmp.Or(o.SegmentBytes, wal.DefaultSegmentBytes))
+	segment := uint64(o.segmentBytes())
 
 	log := logFactor*snapshot + cmp.Or(o.TrailingBytes, DefaultTrailingBytes)
 	log -= min(log, used.log)

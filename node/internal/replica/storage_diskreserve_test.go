@@ -32,6 +32,12 @@ func TestReserveCoversWhatLogAndSnapshotsStillNeed(t *testing.T) {
 	}
 }
 
+func TestReserveFollowsSmallerSegmentsOfSmallMember(t *testing.T) {
+	large := Options{SegmentBytes: 16 << 20}
+	small := Options{SegmentBytes: 16 << 20, BufferBytes: fullBufferBytes / 16}
+	assert.Equal(t, uint64(15<<20), large.DiskBytes(0)-small.DiskBytes(0))
+}
+
 func TestOnlyFileSystemsWithCommonSpaceShareReserve(t *testing.T) {
 	log := fileSystem{device: 1, free: 100}
 	assert.True(t, log.sharesSpace(fileSystem{device: 1, free: 99}))

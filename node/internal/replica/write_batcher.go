@@ -140,7 +140,7 @@ func (b *batcher) submit(p proposal) error {
 
 // hasRoom reports whether the queue can take an encoded command. The caller must hold mu.
 func (b *batcher) hasRoom(command []byte) bool {
-	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes, command) >= maxQueuedBytes>>b.cfg.bufferShift
+	full := len(b.queue) >= maxQueuedCommands || request.CountedBytes(b.bytes, command) >= maxQueuedBytes>>b.cfg.bufferShift()
 	return !full
 }
 
@@ -368,7 +368,7 @@ func (b *batcher) run() {
 // raftIsFree reports whether raft can accept an entry now. The caller must hold mu.
 func (b *batcher) raftIsFree() bool {
 	return b.leadership != nil && !b.storing &&
-		len(b.inflight) < maxInflight && b.inflightBytes < maxInflightBytes>>b.cfg.bufferShift
+		len(b.inflight) < maxInflight && b.inflightBytes < maxInflightBytes>>b.cfg.bufferShift()
 }
 
 // overlapDelay returns how long the queued commands should still wait for others. The caller must hold mu.
