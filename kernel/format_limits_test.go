@@ -24,6 +24,9 @@ import (
 
 const kib, gib = 1 << 10, 1 << 30
 
+const changedRuleAdvice = "this build applies a log differently from earlier builds, so a mixed cluster would diverge; " +
+	`the change needs a new feature level, see "Changing a rule" in CONTRIBUTING.md`
+
 // TestFormatOfLimits crosses the limits that Apply enforces, and compares the resulting states with testdata/limits.txt.
 func TestFormatOfLimits(t *testing.T) {
 	for name, generate := range map[string]func(*pinnedLog){
@@ -43,11 +46,16 @@ func TestFormatOfLimits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := &pinnedLog{leader: newLeader(t)}
+			complete := false
+			t.Cleanup(func() {
+				if !complete { // a changed rule can make a step of the generator fail
+					t.Log(changedRuleAdvice)
+				}
+			})
 			g.add(&RaiseFeatureLevel{Level: 1, Lineage: Lineage{1}})
 			generate(g)
-			g.out.CheckFrozen(t, "kernel/testdata/limits.txt", name,
-				"this build applies a log differently from earlier builds, so a mixed cluster would diverge; "+
-					`the change needs a new feature level, see "Changing a rule" in CONTRIBUTING.md`)
+			complete = true
+			g.out.CheckFrozen(t, "kernel/testdata/limits.txt", name, changedRuleAdvice)
 		})
 	}
 }
