@@ -117,7 +117,7 @@ var ofLog = []Limit{
 	{Package: "wal", Const: "readAheadBytes", Type: "int64", Low: 64, High: 4 << 10},
 	{Package: "wal/durable", Const: "stepBytes", Type: "int64", Low: 2 << 10, High: 16 << 10},
 	{Package: "wal", Const: "largeWriteBytes", Type: "int64", Low: 256, High: 4 << 10},
-	{Package: "wal", Const: "scratchBytes", Low: 64, High: 4 << 10},
+	{Package: "wal", Const: "scratchBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
 	{Package: "wal", Const: "minPreallocatedBytes", Type: "int64", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "maxPreallocatedBytes", Type: "int64", Low: 4 << 10, High: 64 << 10},
 	{Package: "wal", Const: "DefaultCacheBytes", Low: 1, High: 16 << 10, Compared: []string{"add: c.max"}},
