@@ -126,8 +126,8 @@ func (r *Run) MemberName(addr string) string {
 	return addr
 }
 
-// Start describes a member's process at the time of its first commit. The process serves no local read or watch before its
-// first linearizable read, which is later, so they all include what was committed until then.
+// Start describes a member's process at the time of its first commit. The process must complete a linearizable read before it
+// serves local reads or watches, so these reflect everything that was committed before its Start.
 type Start struct {
 	At int64
 	// Committed is the commit with the highest log index among the earlier ones of all members, or nil.

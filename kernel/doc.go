@@ -25,9 +25,9 @@
 //
 // # Compatibility
 //
-// Entries and snapshots are versioned; docs/internals/formats.md describes them. Every released format remains readable. A format
-// newer than this build results in [ErrNewerVersion]. The effect of an entry is part of its format, so a change to a rule or a limit
-// of [State.Apply] needs a new feature level too.
+// Entries and snapshots are versioned; docs/internals/formats.md describes them. A format newer than this build results in
+// [ErrNewerVersion]. The effect of an entry is part of its format, so a change to a rule or a limit of [State.Apply] needs a new
+// feature level too. Released formats remain readable; "Compatibility promise" in docs/guides/upgrades.md has the one exception.
 //
 // The API of this package and its subpackages can change in any release.
 package kernel

@@ -229,7 +229,7 @@ func (c *backupChecker) mayNeedBase() bool {
 }
 
 // awaitLastWrite is called when the clients have exited. Whatever the faults have done to the backup, it must catch up.
-// The exception is a lost file or a late write, which a leader need not notice before its next snapshot.
+// The exception is a lost file or a delayed upload, which a leader need not notice before its next snapshot.
 func (c *backupChecker) awaitLastWrite() {
 	w := c.w
 	applied := w.applied

@@ -99,9 +99,9 @@ func (c *clusterTimeChecker) checkAdvance(p *process, a *note.Applied, t kernel.
 		c.base = c.now
 	}
 	if got := time.Duration(a.Now); got > want {
-		p.violate(anomaly.ClockJump, "advanced cluster time to %v in entry %d, although the log leads to only %v", got, a.Index, want)
+		p.violate(anomaly.ClockJump, "advanced cluster time to %v in entry %d, but the log implies %v", got, a.Index, want)
 	} else if got < want {
-		p.violate(anomaly.StoppedClock, "left cluster time at %v in entry %d, although the log leads to %v", got, a.Index, want)
+		p.violate(anomaly.StoppedClock, "left cluster time at %v in entry %d, but the log implies %v", got, a.Index, want)
 	}
 }
 

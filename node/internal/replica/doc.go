@@ -114,8 +114,8 @@
 //   - An entry records no more than the time since the opening. Checked by checkElapsed.
 //   - An entry omits only the time since the opening in which the leader's disk was overdue. Checked by checkElapsed, unless
 //     the leader has sampled its idle disk in this term.
-//   - An entry omits all of the overdue time. Checked by overdueSyncs, but only in runs without lasting faults, because the
-//     host cannot tell how far a slow disk has raised the timeout.
+//   - An entry omits all of the overdue time. Checked by overdueSyncs, but only in harmless runs. In other runs, a slow disk
+//     may have raised the timeout, or another leader may advance cluster time.
 //   - The clock is read after the last command has joined the entry. Checked by checkExpiration in jepsen/etcdv2, and by
 //     checkStamps in jepsen/suite.
 //
