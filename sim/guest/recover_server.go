@@ -67,10 +67,12 @@ func (d *drill) launch(name, ip string, adjust func(*node.Config), exited func(e
 }
 
 // await polls until a condition holds, and exits after drillTimeout.
-func await(step string, holds func() bool) {
-	for until := time.Now().Add(drillTimeout); !holds(); time.Sleep(drillTimeout / 100) {
+func await(step string, holds func() bool) { awaitWithin(drillTimeout, step, holds) }
+
+func awaitWithin(timeout time.Duration, step string, holds func() bool) {
+	for until := time.Now().Add(timeout); !holds(); time.Sleep(drillTimeout / 100) {
 		if time.Now().After(until) {
-			must(step, fmt.Errorf("not done after %v", drillTimeout))
+			must(step, fmt.Errorf("not done after %v", timeout))
 		}
 	}
 }

@@ -161,7 +161,9 @@ func (d *restoreDrill) checkAcknowledged(m *machine, r *rangeResponse) error {
 // awaitService probes the nodes until all serve that must.
 func (d *restoreDrill) awaitService() {
 	required := slices.DeleteFunc(slices.Clone(d.machines), func(m *machine) bool { return !d.mustServe(m) })
-	await("serve with a majority", func() bool {
+	// A start that another cluster has blocked waits for the default BootstrapTimeout if a peer is down.
+	const bootstrapTimeout = 10 * time.Second
+	awaitWithin(bootstrapTimeout+drillTimeout, "serve with a majority", func() bool {
 		serving := d.probe()
 		return !slices.ContainsFunc(required, func(m *machine) bool { return !slices.Contains(serving, m) })
 	})
