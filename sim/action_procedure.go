@@ -28,12 +28,16 @@ func procedure(n *nemesis, in *injection) (string, func()) {
 	if losesVoter && slices.ContainsFunc(servers, mayBeRemoved) {
 		return "", nil
 	}
-	for _, m := range servers { // the initial flags would bootstrap a new cluster on an empty disk
-		m.node.flags.Bootstrap = false
-		m.node.flags.Join = nil
-		m.node.joins = true
-	}
 	m := servers[in.target.Index%len(servers)]
+	// A new server at this address is indistinguishable from a member that has not published its name.
+	if in.Variant == fault.Usurp && !f.w.tableEntry(m.node.life.member).Votes {
+		return "", nil
+	}
+	for _, one := range servers { // the initial flags would bootstrap a new cluster on an empty disk
+		one.node.flags.Bootstrap = false
+		one.node.flags.Join = nil
+		one.node.joins = true
+	}
 	f.busy = true
 	f.permanent = slices.Contains(in.spec.Permanent, in.Variant)
 	done := func() { f.busy = false }
