@@ -64,6 +64,18 @@ func TestLogFailureIsFatal(t *testing.T) {
 	}
 }
 
+func TestFailureOfFormerLogDoesNotAffectNewLog(t *testing.T) {
+	const segment = "m1.data/member/log/00000000000000000001"
+	for renamed, violations := range map[string]int{"m1.data/member": 0, "m1.data/member/stable.tmp": 1} {
+		w := testWorld(t, plan.Plan{})
+		p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
+		p.checkLogFailure(disk.OpSync, segment, sys.EIO)
+		p.checkLogFailure(disk.OpRename, renamed+"\x00m1.data/former/member", 0)
+		p.checkLogFailure(disk.OpWrite, segment, 0)
+		assert.Len(t, w.violations, violations, renamed)
+	}
+}
+
 func TestDiskErrorFailsOneMatchingOperation(t *testing.T) {
 	m := testNemesis(t, fault.Fault{
 		ID:         1,

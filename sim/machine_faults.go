@@ -133,6 +133,11 @@ func isSegment(file string) bool {
 // notice a violation only after a well-timed power cut.
 func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
+	case op == disk.OpRename && errno == 0:
+		// A server that joins a cluster sets its former log aside, and starts a new one.
+		if from, _, _ := strings.Cut(file, "\x00"); path.Base(from) == "member" {
+			p.logFailure = ""
+		}
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
 	case p.m.Name == drillName: // a drill opens the log again for each step
 	case p.logFailure != "":
