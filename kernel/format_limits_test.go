@@ -3,6 +3,7 @@ package kernel
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sort"
 	"strings"
 	"testing"
@@ -42,6 +43,7 @@ func TestFormatOfLimits(t *testing.T) {
 		"time and indices": crossTimeAndIndexLimits,
 		"restores":         crossRestoreRules,
 		"commands":         crossCommandLimits,
+		"nesting":          crossNestingLimits,
 		"random commands":  applyRandomCommands,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -647,6 +649,27 @@ func crossRestoreRules(g *pinnedLog) {
 	g.pin("invalid restores")
 }
 
+// commandLimit is the largest size of one part of a command.
+type commandLimit struct {
+	what    string
+	size    int
+	command func(size int) Command
+}
+
+// pinCommandLimits pins whether a command can be decoded at each limit, and just above it.
+func (g *pinnedLog) pinCommandLimits(limits []commandLimit) {
+	for _, limit := range limits {
+		decodes := func(size int) bool {
+			encoded, err := AppendCommand(nil, limit.command(size))
+			if err == nil {
+				_, err = EntryCommands(AppendBatch(nil, g.session, 0, 0, [][]byte{encoded}))
+			}
+			return err == nil
+		}
+		g.out.Linef("%s: %d is valid: %t, one more: %t", limit.what, limit.size, decodes(limit.size), decodes(limit.size+1))
+	}
+}
+
 // crossCommandLimits checks the largest commands. A member with a lower limit could not decode an entry, and would stop.
 func crossCommandLimits(g *pinnedLog) {
 	nested := func(depth int) Command {
@@ -673,11 +696,7 @@ func crossCommandLimits(g *pinnedLog) {
 	historyEvents := func(n int) Command {
 		return &PublishSettings{Capacity: Capacity{Memory: kib, Disk: kib}, QuotaBytes: kib, HistoryEvents: n}
 	}
-	for _, limit := range []struct {
-		what    string
-		size    int
-		command func(size int) Command
-	}{
+	g.pinCommandLimits([]commandLimit{
 		{what: "v2 path", size: 16 * kib, command: func(n int) Command { return remove("/" + filler(n-1, 0)) }},
 		{what: "v2 depth", size: 512, command: func(n int) Command { return remove(strings.Repeat("/a", n)) }},
 		{what: "v2 value", size: mib, command: func(n int) Command { return set("/k", filler(n, 0)) }},
@@ -698,17 +717,34 @@ func crossCommandLimits(g *pinnedLog) {
 		{what: "source", size: kib, command: func(n int) Command { return &CommitRestore{Swap: Swap{Source: filler(n, 0)}} }},
 		{what: "step", size: mib, command: func(n int) Command { return &AdvanceJob{JobID: "job", Step: RestoreStep{Text: filler(n, 0)}} }},
 		{what: "chunk", size: 10*mib + kib, command: func(n int) Command { return &StageChunk{Records: filler(n, 0)} }},
-	} {
-		decodes := func(size int) bool {
-			encoded, err := AppendCommand(nil, limit.command(size))
-			if err == nil {
-				_, err = EntryCommands(AppendBatch(nil, g.session, 0, 0, [][]byte{encoded}))
-			}
-			return err == nil
-		}
-		g.out.Linef("%s: %d is valid: %t, one more: %t", limit.what, limit.size, decodes(limit.size), decodes(limit.size+1))
-	}
+	})
 	g.addEach(4096, 4096, func(int) Command { return &Expire{} })
 	g.add(put("a", filler(7*mib-kib, 0), 0), put("b", filler(7*mib, 0), 0))
 	g.pin("largest entries")
+}
+
+// crossNestingLimits checks the limits that only nested transactions can reach.
+func crossNestingLimits(g *pinnedLog) {
+	readsAtDepth := func(depth int) func(int) Command {
+		return func(count int) Command {
+			txn := &mvcc.Txn{Then: slices.Repeat([]mvcc.Op{&mvcc.Range{Span: mvcc.Span{Key: "k"}}}, count)}
+			for range depth - 1 {
+				txn = &mvcc.Txn{Then: []mvcc.Op{txn}}
+			}
+			return &V3Write{Op: txn}
+		}
+	}
+	rangeComparisons := func(count int) Command {
+		tests := slices.Repeat([]mvcc.Compare{{Span: mvcc.Prefix("k"), Field: mvcc.FieldMod}}, count)
+		txn := &mvcc.Txn{}
+		for part := range slices.Chunk(tests, 50_000) {
+			txn.Then = append(txn.Then, &mvcc.Txn{If: part})
+		}
+		return &V3Write{Op: txn}
+	}
+	g.pinCommandLimits([]commandLimit{
+		{what: "operations at depth 2", size: 65_535, command: readsAtDepth(2)},
+		{what: "operations at depth 128", size: 6080, command: readsAtDepth(128)},
+		{what: "comparisons of ranges", size: 196_608, command: rangeComparisons},
+	})
 }
