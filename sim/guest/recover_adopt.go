@@ -98,6 +98,10 @@ func (d *drill) regrow(first *server) {
 		}
 		first.request("PUT", "/v2/auth/enable", nil)
 	}
+	// A member keeps a URL that was set by "member update", and the drill's network does not resolve host names.
+	if self, url := first.Member().Applied().Members[0], "http://"+d.IP+":2380"; self.PeerURLs[0] != url {
+		first.request("PUT", fmt.Sprintf("/v2/members/%x", self.ID), fmt.Appendf(nil, `{"peerURLs":[%q]}`, url))
+	}
 
 	second := d.startServer(secondName, secondIP, func(cfg *node.Config) {
 		cfg.Bootstrap, cfg.RetryJoin = true, []string{d.IP + ":2380"}
