@@ -440,6 +440,42 @@ func TestCloneStopsUsingLocationOfOriginal(t *testing.T) {
 	}
 }
 
+// A start adds a few entries, so the copy of a quiet cluster is no longer behind the location when it first lists it.
+func TestCopyOfQuietClusterStopsUsingLocation(t *testing.T) {
+	for name, row := range map[string]struct {
+		members     int
+		damagedLast bool
+	}{
+		"one member":               {members: 1},
+		"three members":            {members: 3},
+		"the last file is damaged": {members: 3, damagedLast: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				original := startBackedUp(t, row.members, time.Hour)
+				clone := original.clone(time.Hour)
+				original.writeEntries(0)
+				if row.damagedLast {
+					original.writeEntries(0)
+					require.NoError(t, os.Truncate(slices.Max(original.files("log-*/*")), 10))
+				}
+				files := original.allFiles()
+
+				clone.fails.Store(true)
+				clone.restart(func(*schedule.Config) {})
+				clone.writeEntries(10)
+				clone.fails.Store(false)
+				time.Sleep(2 * logInterval)
+				assert.True(t, clone.Leader().Stats().BackupStopped)
+				assert.Equal(t, files, original.allFiles())
+
+				original.takeSnapshot()
+				original.requireRunning()
+			})
+		})
+	}
+}
+
 func TestCloneThatCannotReadLocationChangesNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		original := startBackedUp(t, 1, time.Hour)
@@ -540,6 +576,31 @@ func TestOwnFilesDoNotStopBackup(t *testing.T) {
 			c.failsToList.Store(true)
 			c.takeSnapshot()
 			c.failsToList.Store(false)
+		},
+		"compacted entries in the newest file": func(c *backedUpCluster) {
+			c.writeEntries(1)
+			c.rejectsUploads.Store(true)
+			for range 30 {
+				c.write(20<<10, logInterval/4)
+			}
+			c.rejectsUploads.Store(false)
+			time.Sleep(2 * logInterval)
+			require.NoError(c.t, os.RemoveAll(c.files("holdfast-*")[0])) // requireRunning allows no gap
+		},
+		"damaged newest file": func(c *backedUpCluster) {
+			c.writeEntries(1)
+			last := slices.Max(c.files("log-*/*"))
+			contents, err := os.ReadFile(last)
+			require.NoError(c.t, err)
+			contents[len(contents)-8] ^= 1 // in an entry, which only the checksum after it shows
+			require.NoError(c.t, os.WriteFile(last, contents, 0o600))
+			c.restart(func(*schedule.Config) {})
+		},
+		"unreadable newest file": func(c *backedUpCluster) {
+			c.writeEntries(1)
+			c.deniesReads.Store(true)
+			c.restart(func(*schedule.Config) {})
+			c.deniesReads.Store(false)
 		},
 		"online restore": func(c *backedUpCluster) {
 			c.writeEntries(10)

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -97,6 +98,31 @@ func VerifyLog(ctx context.Context, storage backup.Storage, file LogFile, lineag
 	open := func() (io.ReadCloser, error) { return storage.Open(ctx, file.Name()) }
 	if err := new(logDecoder).verify(ctx, open, file, lineage); err != nil {
 		return fmt.Errorf("verify %s: %w", file.Name(), err)
+	}
+	return nil
+}
+
+// CompareLog is like [VerifyLog], but also compares the file's entries with the results of entry, as in [WriteLog]. It skips an
+// index for which entry fails. The error wraps ErrDiverged only if the file is intact, and has an entry that differs.
+func CompareLog(
+	ctx context.Context, storage backup.Storage, file LogFile, lineage kernel.Lineage, entry func(kernel.LogIndex) ([]byte, error),
+) error {
+	in, err := storage.Open(ctx, file.Name())
+	if err != nil {
+		return &FileError{Name: file.Name(), Err: err}
+	}
+	var differs kernel.LogIndex
+	_, err = new(logDecoder).decode(ctx, in, file, lineage, func(index kernel.LogIndex, data []byte) error {
+		if own, err := entry(index); err == nil && !bytes.Equal(own, data) {
+			differs = cmp.Or(differs, index)
+		}
+		return nil
+	})
+	if err == nil && differs != 0 {
+		err = fmt.Errorf("%w at log index %d", ErrDiverged, differs)
+	}
+	if err := errors.Join(err, in.Close()); err != nil {
+		return &FileError{Name: file.Name(), Err: err}
 	}
 	return nil
 }

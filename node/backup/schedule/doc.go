@@ -11,6 +11,7 @@
 // A recovery or an offline restore begins a new lineage, whose first snapshot is due immediately. The files of other
 // lineages are listed but never deleted: they may belong to another cluster, or hold writes that a recovery has lost.
 //
-// A cluster that is cloned from disks keeps its lineage. If it finds a file that is ahead of its own log, it permanently stops
-// using that location. A member whose keys do not match the files writes nothing until they do. See location.go for both rules.
+// A cluster that is cloned from disks keeps its lineage. If it finds a file that is ahead of its own log or contradicts it,
+// it permanently stops using that location. A member whose keys do not match the files writes nothing until they do. See
+// location.go for both rules.
 package schedule

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
@@ -108,8 +109,8 @@ func (s *Schedule) checkWritable(ctx context.Context, storage backup.Storage, fi
 }
 
 // checkListing returns nil if the location that was just listed belongs to this cluster. If a
-// file is ahead of the cluster, it stops the backup and returns ErrLocationAhead. A damaged file proves nothing, and
-// is removed from the listing instead. Any other error is temporary.
+// file is ahead of the cluster or contradicts its log, it stops the backup and returns ErrLocationAhead. A damaged file proves
+// nothing, and is removed from the listing if it is ahead. Any other error is temporary.
 func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, files *replay.Lineage) error {
 	// Members upload only committed entries, so a linearizable read after the listing includes all that they have uploaded.
 	// It also shows a new leader whether its predecessor has stopped. A former leader must be able to upload without a quorum.
@@ -135,13 +136,34 @@ func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, fil
 		if err != nil && !replay.IsAccessError(err) && !errors.Is(err, kernel.ErrNewerVersion) {
 			return fmt.Errorf("cannot read a file that is ahead of this cluster: %w", err)
 		}
-		if !s.foundAhead.Swap(true) {
-			s.cfg.Log.Warnf("%s (this cluster is at log index %d, and found %s)", s.stopWarning(), applied, name)
+		return s.stop(ctx, fmt.Sprintf("this cluster is at log index %d, and found %s", applied, name))
+	}
+	return s.compareNewestLog(ctx, storage, files.Logs)
+}
+
+// compareNewestLog stops the backup if the newest intact log file has an entry that differs from this member's. Indices alone do
+// not reveal a copy of a quiet cluster, because a start adds a few entries. Compacted entries and unreadable files prove nothing.
+func (s *Schedule) compareNewestLog(ctx context.Context, storage backup.Storage, logs []replay.LogFile) error {
+	log := s.replica.AppliedLog()
+	for _, file := range slices.Backward(logs) {
+		err := replay.CompareLog(ctx, storage, file, log.Lineage, log.Entry)
+		if errors.Is(err, replay.ErrDiverged) {
+			return s.stop(ctx, "this cluster has other entries than "+file.Name())
 		}
-		s.recordStop(ctx)
-		return ErrLocationAhead
+		if !errors.Is(err, replay.ErrDamaged) {
+			break
+		}
 	}
 	return nil
+}
+
+// stop stops the backup because of a file that this cluster cannot have written, and returns ErrLocationAhead.
+func (s *Schedule) stop(ctx context.Context, finding string) error {
+	if !s.foundAhead.Swap(true) {
+		s.cfg.Log.Warnf("%s (%s)", s.stopWarning(), finding)
+	}
+	s.recordStop(ctx)
+	return ErrLocationAhead
 }
 
 // popAndVerify removes the file with the highest log index from a listing, which must not be empty, and verifies that file.
