@@ -842,3 +842,67 @@ func TestCloneThatCannotDecryptNewerFilesStops(t *testing.T) {
 		assert.True(t, clone.Leader().Stats().BackupStopped)
 	})
 }
+
+// startWithKeys starts three members that encrypt a bucket with the same key. Each has its own key file.
+func startWithKeys(t *testing.T, interval time.Duration) (c *backedUpCluster, files map[*clustertest.Node]keyFile, key string) {
+	c = newBackedUp(t, 3, interval, t.TempDir())
+	key = newKeyFile(t).key
+	files = map[*clustertest.Node]keyFile{}
+	for _, n := range c.Nodes {
+		files[n] = newKeyFile(t)
+		c.keys = files[n].set(key)
+		files[n].use(&n.Config.Schedule)
+	}
+	c.Start()
+	time.Sleep(2*logInterval + time.Millisecond)
+	return c, files, key
+}
+
+// restartFollower restarts a member that is not the leader, with another configuration.
+func (c *backedUpCluster) restartFollower(change func(*schedule.Config)) *clustertest.Node {
+	leader := c.Leader()
+	n := c.Nodes[slices.IndexFunc(c.Nodes, func(n *clustertest.Node) bool { return n != leader })]
+	n.Stop()
+	change(&n.Config.Schedule)
+	n.Start()
+	time.Sleep(10 * time.Second)
+	return n
+}
+
+func TestLeaderWithoutKeyWritesNothingWhateverLocationHolds(t *testing.T) {
+	for _, isDir := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c, _, _ := startWithKeys(t, time.Minute)
+			if isDir {
+				c.restart(func(s *schedule.Config) { s.Dir = c.dir })
+			}
+			keyless := c.restartFollower(func(s *schedule.Config) { s.Keys = nil })
+			require.NoError(t, c.Leader().Member().TransferLeadership(keyless.Member().ID()))
+			time.Sleep(2 * logInterval)
+			for _, path := range c.files("*") {
+				require.NoError(t, os.RemoveAll(path))
+			}
+			c.write(1, 3*time.Minute)
+			require.Equal(t, keyless, c.Leader())
+			assert.Regexp(t, "is behind: member .* encrypts the backup", c.warnings())
+			_, err := keyless.Member().SaveSnapshot(t.Context(), false /* beforeRestore */)
+			assert.ErrorIs(t, err, node.ErrSnapshotKeys)
+			assert.Empty(t, c.allFiles())
+		})
+	}
+}
+
+func TestKeyForAnotherBucketDoesNotPauseBackup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		c.restart(func(s *schedule.Config) {
+			s.Dir = ""
+			s.Location = "s3://bucket/prod"
+		})
+		c.restartFollower(func(s *schedule.Config) { // the first step of turning encryption on
+			newKeyFile(t).use(s)
+			s.Location = "s3://bucket/prod-encrypted"
+		})
+		c.requireRunning()
+	})
+}

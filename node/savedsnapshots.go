@@ -34,6 +34,9 @@ var ErrNotSaved = schedule.ErrNotSaved
 // that the cluster never had. Its text includes the remedy.
 var ErrLocationAhead = schedule.ErrLocationAhead
 
+// ErrSnapshotKeys means that a member's keys do not match the location for scheduled snapshots. Its text is the remedy.
+var ErrSnapshotKeys = schedule.ErrKeys
+
 // SavedSnapshot is a snapshot in the location for scheduled snapshots.
 type SavedSnapshot struct {
 	replica.SavedSnapshot
@@ -182,7 +185,7 @@ func (m *Member) mergeSnapshots(results []*replica.MemberListing) (saved []Saved
 }
 
 // SaveSnapshot saves a snapshot to this member's location for scheduled snapshots; see [schedule.Schedule.SaveNow]. It
-// checks no permissions. The error may wrap ErrNoSchedule, ErrNotSaved, ErrNoSpace or ErrLocationAhead.
+// checks no permissions. The error may wrap ErrNoSchedule, ErrNotSaved, ErrNoSpace, ErrSnapshotKeys or ErrLocationAhead.
 func (m *Member) SaveSnapshot(ctx context.Context, beforeRestore bool) (SavedSnapshot, error) {
 	if m.schedule == nil {
 		return SavedSnapshot{}, ErrNoSchedule

@@ -130,7 +130,9 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 	switch {
 	case errors.Is(err, node.ErrNoSchedule):
 		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
-	case errors.Is(err, node.ErrNoSpace), errors.Is(err, node.ErrLocationAhead), errors.As(err, new(replay.KeyError)):
+	case errors.Is(err, node.ErrSnapshotKeys), errors.Is(err, node.ErrLocationAhead):
+		httpd.SendMessage(ctx, fasthttp.StatusPreconditionFailed, err.Error()) // includes its own advice
+	case errors.Is(err, node.ErrNoSpace):
 		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()) // includes its own advice
 	case errors.Is(err, node.ErrNotSaved) && node.Temporary(err) == nil:
 		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()+"; check that the member can write to its --snapshot-location")

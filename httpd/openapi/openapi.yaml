@@ -1076,6 +1076,10 @@ paths:
           description: The member has no snapshot location.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
+        "412":
+          description: The member's key does not match the backup, or the backup has stopped.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Message"}}
         "507":
           description: The location is full, or cannot be written.
           content:

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,7 @@ type Keys struct {
 	lines      []string
 	identities []age.Identity
 	recipient  age.Recipient
+	path       string
 }
 
 // GenerateKey returns a random key, as a line for [ParseKeys] without the newline.
@@ -70,7 +72,7 @@ func ParseKeys(text string) (Keys, error) {
 		if err != nil {
 			return Keys{}, fmt.Errorf(`line %d is not a key from "holdfast keygen --snapshot"`, i+1)
 		}
-		k.lines = append(k.lines, line)
+		k.lines = append(k.lines, line) // it has exactly one identity
 		k.identities = append(k.identities, identities...)
 	}
 	if len(k.identities) == 0 {
@@ -109,7 +111,21 @@ func ReadKeys(path string) (Keys, error) {
 	if err != nil {
 		return Keys{}, fmt.Errorf("key file: %s: %v", path, err)
 	}
+	keys.path = path
 	return keys, nil
+}
+
+// Path returns the file from which [ReadKeys] has read the keys, or "".
+func (k Keys) Path() string { return k.path }
+
+// IDs returns an identifier for each key, in order: the first eight hexadecimal digits of the SHA-256 hash of its line, including
+// the newline. An ID reveals neither the key nor its public half.
+func (k Keys) IDs() (ids []string) {
+	for _, line := range k.lines {
+		hash := sha256.Sum256([]byte(line + "\n"))
+		ids = append(ids, fmt.Sprintf("%.4x", hash))
+	}
+	return ids
 }
 
 // Equal reports whether both values have the same keys in the same order.
@@ -118,6 +134,11 @@ func (k Keys) Equal(other Keys) bool { return slices.Equal(k.lines, other.lines)
 // Decrypt returns the contents of a snapshot or a log file, which must be encrypted if and only if there are keys. Its errors,
 // and those of the reader, are a [KeyError], wrap ErrDamaged, or come from in or ctx.
 func (k Keys) Decrypt(ctx context.Context, in io.Reader) (io.Reader, error) {
+	return k.decrypt(ctx, in, new(int))
+}
+
+// decrypt implements [Keys.Decrypt]. If a key opens the file, it sets used to that key's position.
+func (k Keys) decrypt(ctx context.Context, in io.Reader, used *int) (io.Reader, error) {
 	source := &sourceReader{ctx: ctx, r: in}
 	buffered := bufio.NewReader(source)
 	peeked, _ := buffered.Peek(len(archive.EncryptedPrefix)) // source records any error but EOF
@@ -135,12 +156,29 @@ func (k Keys) Decrypt(ctx context.Context, in io.Reader) (io.Reader, error) {
 	case k.recipient == nil:
 		return nil, ErrNoKey
 	}
-	plain, err := age.Decrypt(buffered, k.identities...)
+	plain, err := age.Decrypt(buffered, keyRing{identities: k.identities, used: used})
 	d := decrypter{source: source, plain: plain}
 	if err != nil {
 		return nil, d.classify(err)
 	}
 	return d, nil
+}
+
+// keyRing is an identity that tries several in turn, and records the position of the one that matches.
+type keyRing struct {
+	identities []age.Identity
+	used       *int
+}
+
+// Unwrap implements age.Identity.
+func (r keyRing) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+	for i, identity := range r.identities {
+		if fileKey, err := identity.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
+			*r.used = i
+			return fileKey, err
+		}
+	}
+	return nil, age.ErrIncorrectIdentity
 }
 
 // decrypter converts the errors of package age to those of [Keys.Decrypt].
@@ -210,19 +248,40 @@ func (s keyedStorage) Open(ctx context.Context, name string) (io.ReadCloser, err
 	if err != nil {
 		return nil, err
 	}
-	plain, err := keys.Decrypt(ctx, file)
+	var used int
+	plain, err := keys.decrypt(ctx, file, &used)
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{Reader: plain, Closer: file}, nil
+	opened := keyedFile{Reader: plain, Closer: file}
+	if keys.recipient != nil {
+		opened.keyID = keys.IDs()[used]
+	}
+	return opened, nil
+}
+
+// keyedFile is a file that a keyedStorage has opened.
+type keyedFile struct {
+	io.Reader
+	io.Closer
+	keyID string // empty if the file is not encrypted
+}
+
+// KeyOf returns the ID of the key with which a result of [WithKeys] opens a file, or "" if it has no keys and the file is not
+// encrypted. It reads only the header, and returns the errors of [Keys.Decrypt] and of the storage.
+func KeyOf(ctx context.Context, storage backup.Storage, name string) (id string, _ error) {
+	file, err := storage.Open(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	keyed, _ := file.(keyedFile)
+	return keyed.keyID, file.Close()
 }
 
 // CheckKeys returns nil if a result of [WithKeys] opens one of the newest files of a lineage, or if all of them are damaged. A
 // lineage without snapshots is compared with the other lineages, so that a restored cluster keeps its predecessor's encryption.
-// The error wraps a [KeyError] or an error of the storage.
+// Without keys, none of those files may be encrypted, because anyone can add one that is not. The error wraps a [KeyError] or an
+// error of the storage.
 func CheckKeys(ctx context.Context, storage backup.Storage, l *Lineage) error {
 	snapshots := slices.Clone(l.Snapshots)
 	if len(snapshots) == 0 {
@@ -243,18 +302,24 @@ func CheckKeys(ctx context.Context, storage backup.Storage, l *Lineage) error {
 	}
 
 	var mismatch, failure error
+	foundPlaintext := false
 	for _, name := range slices.Backward(names) {
-		file, err := storage.Open(ctx, name)
+		id, err := KeyOf(ctx, storage, name)
 		switch {
+		case err == nil && id != "":
+			return nil
 		case err == nil:
-			return file.Close()
+			foundPlaintext = true
 		case errors.Is(err, ErrNoKey):
-			return &FileError{Name: name, Err: err} // even if an older file is not encrypted
+			return &FileError{Name: name, Err: err}
 		case errors.As(err, new(KeyError)):
 			mismatch = cmp.Or[error](mismatch, &FileError{Name: name, Err: err})
 		case IsAccessError(err) || !isUnusable(err):
 			failure = &FileError{Name: name, Err: err} // continue, so that one file cannot block the backup
 		}
+	}
+	if foundPlaintext {
+		return nil
 	}
 	return cmp.Or(mismatch, failure)
 }

@@ -117,6 +117,24 @@ func TestKeyFileErrorsDoNotRevealKeys(t *testing.T) {
 	}
 }
 
+func TestKeyIDIsHashOfLine(t *testing.T) {
+	const key = "AGE-SECRET-KEY-15L8WUU8QKSJDEN0QTCVL6LKJWSWJMG6A8RTM7JD2LDZV9QJGVNGS48UHNT"
+	first := generateKeys(t, 1)[0]
+	second, err := ParseKeys(key)
+	require.NoError(t, err)
+	assert.Equal(t, []string{"b02bbe1a"}, second.IDs(), "as printed by sha256sum")
+
+	both, err := ParseKeys(first.lines[0] + "\n" + key)
+	require.NoError(t, err)
+	s, paths := saveFiles(t, "s1")
+	for _, writer := range []Keys{first, second} {
+		require.NoError(t, os.WriteFile(paths["s1"], encrypt(t, writer, nil), 0o600))
+		id, err := KeyOf(t.Context(), withFixedKeys(s.reader().Storage, both), filepath.Base(paths["s1"]))
+		require.NoError(t, err)
+		assert.Equal(t, writer.IDs()[0], id)
+	}
+}
+
 func TestKeysMustOpenOneFile(t *testing.T) {
 	keys := generateKeys(t, 2)
 	plain := []byte(gzipMagic)
@@ -132,6 +150,8 @@ func TestKeysMustOpenOneFile(t *testing.T) {
 		"encryption is turned on":         {keys: keys[0], snapshot: plain, log: plain, want: ErrNotEncrypted},
 		"no key, and a damaged file":      {snapshot: own, log: own[1:], want: ErrNoKey},
 		"no key, and an older plain file": {snapshot: plain, log: own, want: ErrNoKey},
+		"no key, and a newer plain file":  {snapshot: own, log: plain, want: ErrNoKey},
+		"no encryption":                   {snapshot: plain, log: plain},
 		"no key after a restore":          {snapshot: own, newLineage: true, want: ErrNoKey},
 		"all files are damaged":           {keys: keys[0], snapshot: own[:40]},
 		"the snapshot has a bad header":   {keys: keys[0], snapshot: other, log: own},

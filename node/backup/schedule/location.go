@@ -97,10 +97,9 @@ func (s *Schedule) checkWritable(ctx context.Context, storage backup.Storage, fi
 	if err := s.checkListing(ctx, storage, files); err != nil {
 		return err
 	}
-	err := replay.CheckKeys(ctx, storage, files)
-	if errors.As(err, new(replay.KeyError)) {
+	err := s.checkKeys(ctx, storage, files)
+	if errors.Is(err, ErrKeys) {
 		s.checked.Store(false)
-		return fmt.Errorf("%w; correct this member's --snapshot-key-file, or use a new --snapshot-location if it is correct", err)
 	}
 	if err == nil {
 		s.checked.Store(true)

@@ -411,14 +411,6 @@ func (s *Schedule) lock(ctx context.Context) error {
 
 func (s *Schedule) unlock() { <-s.saving }
 
-// keys returns the current keys, which are zero without encryption.
-func (s *Schedule) keys() (replay.Keys, error) {
-	if s.cfg.Keys == nil {
-		return replay.Keys{}, nil
-	}
-	return s.cfg.Keys()
-}
-
 // open opens the location with the keys. It must be the only caller of Config.Open, so that no file escapes encryption.
 func (s *Schedule) open(ctx context.Context, writer string) (backup.Storage, error) {
 	storage, err := s.cfg.Open(ctx, writer)

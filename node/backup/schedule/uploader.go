@@ -313,7 +313,7 @@ func (u *uploader) dropDamagedEnd(ctx context.Context, files *replay.Lineage) er
 		case file.Last.Index < files.End().Index:
 			return nil // a later snapshot ends the dependence on an unreadable file
 		default:
-			return err
+			return u.schedule.explainKeys(err)
 		}
 	}
 	return nil

@@ -98,7 +98,7 @@ func importCommand() *cli.Command {
 				return err
 			}
 			if _, err := snapshotKeys(cmd); err != nil { // even a running etcd needs them, to check the undo file
-				return fmt.Errorf("import: %w; nothing was changed; %s", err, keyAdvice(err, ""))
+				return fmt.Errorf("import: %w; nothing was changed; %s", err, keyAdvice(cmd, err, ""))
 			}
 			if sourceURL(cmd) != "" {
 				return withClient(importEtcd)(ctx, cmd)

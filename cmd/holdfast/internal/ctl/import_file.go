@@ -37,7 +37,7 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	name := cmd.Args().First()
 	state, file, err := readSource(ctx, cmd, name)
 	if err != nil {
-		return commandError("import", name, stripPath(err), keyAdvice(err, sourceAdvice))
+		return commandError("import", name, stripPath(err), keyAdvice(cmd, err, sourceAdvice))
 	}
 	if state != nil && !selectsKeys(cmd) {
 		return importWholeState(ctx, cmd, c, name, state)

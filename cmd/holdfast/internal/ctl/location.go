@@ -214,7 +214,7 @@ func (l *backupLocation) explain(err error) error {
 	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
 		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
 	case errors.Is(err, replay.ErrWrongKey):
-		advice = keyAdvice(err, advice) + `; if the keys are correct, "holdfast snapshot inspect --from" shows what can be recovered`
+		advice = keyAdvice(l.cmd, err, advice) + `; if the keys are correct, "holdfast snapshot inspect --from" shows what can be recovered`
 	case mayBeIntact(err) || errors.As(err, new(keyFileError)):
 		advice = l.accessAdvice(err, advice)
 	case errors.As(err, &unrecoverable):
@@ -243,7 +243,7 @@ func (l *backupLocation) accessAdvice(err error, fallback string) string {
 	case errors.Is(err, kernel.ErrNewerVersion):
 		return adviceNewerBinary
 	}
-	return keyAdvice(err, fallback)
+	return keyAdvice(l.cmd, err, fallback)
 }
 
 // nearestAdvice suggests the flags that select the nearest recoverable points. It prefers their times, because v2 writes do

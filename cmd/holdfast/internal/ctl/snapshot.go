@@ -165,11 +165,11 @@ const adviceNewerBinary = "upgrade this holdfast binary to the version that crea
 const adviceWholeBackup = "to verify a whole backup, specify it with --from"
 
 // snapshotFileAdvice returns the advice for a snapshot that cannot be opened.
-func snapshotFileAdvice(name string, err error) string {
+func snapshotFileAdvice(cmd *cli.Command, name string, err error) string {
 	if errors.Is(err, replay.ErrDamaged) {
 		return "use another snapshot"
 	}
-	return keyAdvice(err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
+	return keyAdvice(cmd, err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 }
 
 // snapshotInspect implements "snapshot inspect".
@@ -183,7 +183,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	}
 	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
-		advice := snapshotFileAdvice(args[0], err)
+		advice := snapshotFileAdvice(cmd, args[0], err)
 		if strings.HasPrefix(args[0], "s3://") && !strings.HasSuffix(args[0], replay.SnapshotSuffix) {
 			advice += "; " + adviceWholeBackup
 		}

@@ -49,15 +49,18 @@ func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
 }
 
 // keyAdvice returns the advice for an error that concerns the keys, or fallback for any other error.
-func keyAdvice(err error, fallback string) string {
+func keyAdvice(cmd *cli.Command, err error, fallback string) string {
 	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
+	remedy := "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
 	switch {
 	case errors.Is(err, errPlaintextInBucket):
 		return "anyone who can write to the bucket could have created it; if you trust the file, download it and specify the local copy"
 	case errors.Is(err, replay.ErrNotEncrypted):
 		return "if the cluster encrypts this backup, the file may be forged; otherwise, unset " + setting
+	case errors.Is(err, replay.ErrWrongKey):
+		return remedy + " (no key in " + cmd.String(keyFileFlagName) + " matches)"
 	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
-		return "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
+		return remedy
 	}
 	return fallback
 }

@@ -71,7 +71,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	file, err := openSnapshot(ctx, cmd, args[0])
 	if err != nil {
 		return commandError("snapshot restore", args[0], stripPath(err),
-			"nothing was changed; "+snapshotFileAdvice(args[0], err))
+			"nothing was changed; "+snapshotFileAdvice(cmd, args[0], err))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)

@@ -92,7 +92,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 	if err != nil {
 		return commandError("snapshot restore", name, stripPath(err),
-			restoreAdvice(err, snapshotFileAdvice(name, err)))
+			restoreAdvice(err, snapshotFileAdvice(cmd, name, err)))
 	}
 
 	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there
