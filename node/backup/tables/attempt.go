@@ -130,9 +130,12 @@ func writerOf(ctx context.Context, storage backup.Storage, name string) (string,
 		if err != nil {
 			return "", err
 		}
-		var metadata TableMetadata
+		// The other fields of TableMetadata could need many times the file's size in memory.
+		var metadata struct {
+			Writer string `json:"writer"`
+		}
 		if err := stablejson.Unmarshal(content, &metadata); err != nil {
-			return "", fmt.Errorf("%w: %w", errDamaged, err)
+			return "", fmt.Errorf("%w: %.200v", errDamaged, err)
 		}
 		return metadata.Writer, nil
 	}

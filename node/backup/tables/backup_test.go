@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -571,6 +572,42 @@ func TestDecompressionBombCannotExhaustMemory(t *testing.T) {
 	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}},
 		func(*kernel.TableItem) error { return nil })
 	assert.ErrorContains(t, err, "unexpected entry")
+}
+
+func TestSmallManifestCannotExhaustMemory(t *testing.T) {
+	const size = 2 << 20
+	fill := func(text string) string { return strings.Repeat(text, size/len(text)) }
+	const valid = `{"backup_id":"a","format":4,"revision":1,`
+	for name, content := range map[string]string{
+		"empty tables":      valid + `"tables":[` + fill("{},") + `{}]}`,
+		"numbers as tables": valid + `"TABLES":[` + fill("0,") + `0],"tables":[]}`,
+		"empty shards":      valid + `"tables":[{"name":"\\","shards":[` + fill("null,") + `{}]}]}`,
+		"HTML characters":   valid + `"lineage":"` + fill("<") + `"}`,
+		"invalid UTF-8":     valid + `"lineage":"` + fill("\xff") + `"}`,
+	} {
+		f := newFixture(t)
+		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName("a")), []byte(content), 0o600))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		list, err := f.List(t.Context(), f.location)
+		runtime.ReadMemStats(&after)
+		require.NoError(t, err)
+		assert.Len(t, list.Warnings, 1, name)
+		assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(8*size), name)
+	}
+}
+
+func TestManifestWithManySmallTablesIsRead(t *testing.T) {
+	var commands []kernel.Command
+	for i := range 100 {
+		commands = append(commands, set(fmt.Sprintf(`/%d,<"[\/k`, i), ""), set(fmt.Sprintf("/%d/k", i), ""))
+	}
+	f := newFixture(t)
+	_, err := f.create("a", viewOf(t, commands...))
+	require.NoError(t, err)
+	list, err := f.List(t.Context(), f.location)
+	require.NoError(t, err)
+	assert.Len(t, list.Backups, 1)
 }
 
 func TestBackupCapturesAllTablesAtOnePointInTime(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 const (
 	// listReaders is how many manifests List reads concurrently. Each costs a round trip to a bucket.
 	listReaders = 32
-	// maxListBytes limits the total size of the table names in a listing, plus tableOverhead per table.
+	// maxListBytes limits the total size of the names in a listing, plus tableOverhead per table.
 	maxListBytes  = 64 << 20
 	tableOverhead = 16
 )
@@ -115,11 +115,13 @@ func readSummaries(ctx context.Context, storage backup.Storage, location string,
 				AntflyVersion: manifest.AntflyVersion,
 				position:      backup.Position{Lineage: manifest.Lineage, Index: uint64(manifest.Index) + uint64(manifest.Revision)},
 			}
+			kept := len(manifest.BackupID) + len(manifest.AntflyVersion) + len(manifest.Lineage)
 			for _, t := range manifest.Tables {
 				summaries[i].Tables = append(summaries[i].Tables, t.Name)
-				if listingBytes.Add(int64(len(t.Name)+tableOverhead)) > maxListBytes {
-					return backup.ErrTooMany
-				}
+				kept += len(t.Name) + tableOverhead
+			}
+			if listingBytes.Add(int64(kept)) > maxListBytes {
+				return backup.ErrTooMany
 			}
 			return nil
 		})

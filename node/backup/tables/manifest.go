@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"holdfast/internal/stablejson"
 	"holdfast/kernel"
@@ -29,6 +30,8 @@ const (
 	MaxIDBytes = 200
 	// MaxManifestBytes is the maximum size of a manifest that can be read.
 	MaxManifestBytes = 64 << 20
+	// minEntryBytes is less than the size of any table or shard in a manifest. A shard's checksum alone is as long.
+	minEntryBytes = 64
 	// maxFileNameBytes is the maximum file name length on all common file systems.
 	maxFileNameBytes = 255
 
@@ -162,8 +165,11 @@ func readManifest(ctx context.Context, s backup.Storage, name string) (m *Manife
 	if err != nil {
 		return nil, err
 	}
+	if isTooDense(content) {
+		return nil, fmt.Errorf("%w: the manifest has too many entries or unescaped characters for its size", errDamaged)
+	}
 	if err := stablejson.Unmarshal(content, &m); err != nil {
-		return nil, fmt.Errorf("%w: %w", errDamaged, err)
+		return nil, fmt.Errorf("%w: %.200v", errDamaged, err)
 	}
 	if m != nil && m.Format > version {
 		return nil, fmt.Errorf("format %d: %w", m.Format, kernel.ErrNewerVersion)
@@ -175,6 +181,40 @@ func readManifest(ctx context.Context, s backup.Storage, name string) (m *Manife
 		return nil, fmt.Errorf("%w: checksum mismatch", errDamaged)
 	}
 	return m, nil
+}
+
+// isTooDense reports whether a manifest would need many times its size in memory. Each element of an array becomes a whole Table or
+// Shard, even if it has only two bytes, and the checksum expands each character that needs escaping to six bytes.
+func isTooDense(content []byte) bool {
+	const maxDepth = 100
+	expanded := 0
+	var open []byte // the opening brackets
+	inString, escaped := false, false
+	for _, c := range content {
+		switch {
+		case c == '<' || c == '>' || c == '&':
+			expanded += len(`\u003c`)
+			escaped = false
+		case escaped:
+			escaped = false
+		case inString:
+			escaped = c == '\\'
+			inString = c != '"'
+		case c == '"':
+			inString = true
+		case c == '[' || c == '{':
+			open = append(open, c)
+		case len(open) == 0:
+		case c == ']' || c == '}':
+			open = open[:len(open)-1]
+		case c == ',' && open[len(open)-1] == '[':
+			expanded += minEntryBytes
+		}
+		if len(open) > maxDepth {
+			return true
+		}
+	}
+	return expanded > len(content) || !utf8.Valid(content)
 }
 
 func exists(ctx context.Context, s backup.Storage, name string) (bool, error) {
