@@ -12,8 +12,9 @@ type SnapshotInfo struct {
 	// AppliedIndex is the log index of the last entry in the snapshot, and Index is the store index after that entry.
 	AppliedIndex LogIndex
 	Index        tree.Index
-	// Revision is the v3 revision.
+	// Revision is the v3 revision, and Lineage is as in [State.Lineage].
 	Revision int64
+	Lineage  Lineage
 	// Size is the number of bytes that count against the quota, and QuotaOverride is as in [Settings].
 	Size, QuotaOverride int64
 	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the
@@ -47,6 +48,7 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	l.info.AppliedIndex = l.s.appliedIndex
 	l.info.Index = l.s.index
 	l.info.Revision = l.v3.Keys.Revision()
+	l.info.Lineage = l.s.lineage
 	l.s.updateOtherSize()
 	l.info.Size = l.nodeBytes + l.v3.loadedBytes + l.s.otherSize
 	l.info.QuotaOverride = l.s.settings.QuotaOverride

@@ -33,13 +33,8 @@ func (r *Reader) loadChain(ctx context.Context, base Snapshot) (*chain, error) {
 		return nil, &FileError{Name: base.Name(), Err: err}
 	}
 	at := PointOf(state)
-	lineage := LineageName(state.Lineage())
-	if lineage != base.Lineage || at.Index != base.Index || at.Revision != base.Revision {
-		err := fmt.Errorf("%w: it holds log index %d and revision %d of lineage %s", ErrDamaged, at.Index, at.Revision, lineage)
-		return nil, &FileError{Name: base.Name(), Err: err}
-	}
-	if base.Time.After(meta.Time) { // a stale backup would look current
-		err := fmt.Errorf("%w: it was saved at %s, before the time in its name", ErrDamaged, FormatTime(meta.Time))
+	at.Time = meta.Time
+	if err := base.checkContents(state.Lineage(), at); err != nil {
 		return nil, &FileError{Name: base.Name(), Err: err}
 	}
 	return &chain{reader: r, base: base, meta: meta, state: state}, nil

@@ -4,11 +4,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/backup/archive"
 )
 
 const (
@@ -65,6 +67,34 @@ func ParseSnapshot(name string) (Snapshot, bool) {
 	point, err := parsePoint(match[4], match[3], match[2])
 	s := Snapshot{Point: point, Kind: Kind(match[1]), Lineage: match[5]}
 	return s, err == nil && s.Name() == name
+}
+
+// Verify checks that an archive is intact, and is the snapshot that the name describes. Encryption does not cover the name, so
+// anyone who can write to a location can rename its files. The error wraps ErrDamaged or an error of [archive.Verify].
+func (s Snapshot) Verify(r io.Reader) error {
+	meta, info, err := archive.Verify(r)
+	if err != nil {
+		return err
+	}
+	if err := s.checkContents(info.Lineage, Point{Index: meta.Index, Revision: info.Revision, Time: meta.Time}); err != nil {
+		return err
+	}
+	if s.Time.Before(meta.Time) { // a rebuild detects this from the times in the state
+		return fmt.Errorf("%w: it was saved at %s, after the time in its name", ErrDamaged, FormatTime(meta.Time))
+	}
+	return nil
+}
+
+// checkContents compares the name with the lineage and the point of an archive. The error wraps ErrDamaged.
+func (s Snapshot) checkContents(lineage kernel.Lineage, at Point) error {
+	if name := LineageName(lineage); name != s.Lineage || at.Index != s.Index || at.Revision != s.Revision {
+		return fmt.Errorf("%w: it holds log index %d and revision %d of lineage %s, which does not match its name",
+			ErrDamaged, at.Index, at.Revision, name)
+	}
+	if s.Time.After(at.Time) { // a stale backup would look current
+		return fmt.Errorf("%w: it was saved at %s, before the time in its name", ErrDamaged, FormatTime(at.Time))
+	}
+	return nil
 }
 
 // LogFile describes a file with the entries from First to Last, inclusive.

@@ -23,10 +23,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openArchive is like openDecrypted, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
+// openArchive is like openVerified, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
 // are gzipped too, and are returned as they are.
 func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	file, err := openDecrypted(ctx, cmd, name)
+	file, err := openVerified(ctx, cmd, name)
 	if err != nil {
 		return nil, err
 	}

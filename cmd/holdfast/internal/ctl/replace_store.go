@@ -180,20 +180,13 @@ func (r *replacement) saveToLocation(ctx context.Context) string {
 	return saved.File
 }
 
-// canRead reports whether this process can read an intact snapshot from a path or a URL.
+// canRead reports whether this process can read an intact scheduled snapshot from a path or a URL.
 func (r *replacement) canRead(ctx context.Context, name string) bool {
-	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
-	defer stopProgress()
-	file, err := openDecrypted(ctx, r.cmd, name)
+	file, err := openVerified(ctx, r.cmd, name)
 	if errors.As(err, new(replay.KeyError)) {
 		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot cannot be read: %v; see --%s", err, keyFileFlagName)
 	}
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	_, _, err = archive.Verify(file)
-	return err == nil
+	return err == nil && file.Close() == nil
 }
 
 // saveLocally saves the store to a new file in the working directory, and returns its absolute path.

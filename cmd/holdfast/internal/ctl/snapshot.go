@@ -166,8 +166,11 @@ const adviceWholeBackup = "to verify a whole backup, specify it with --from"
 
 // snapshotFileAdvice returns the advice for a snapshot that cannot be opened.
 func snapshotFileAdvice(cmd *cli.Command, name string, err error) string {
-	if errors.Is(err, replay.ErrDamaged) {
+	switch {
+	case errors.Is(err, replay.ErrDamaged) || errors.Is(err, archive.ErrDamaged):
 		return "use another snapshot"
+	case errors.Is(err, kernel.ErrNewerVersion):
+		return adviceNewerBinary
 	}
 	return keyAdvice(cmd, err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 
@@ -65,6 +67,20 @@ func keyAdvice(cmd *cli.Command, err error, fallback string) string {
 	return fallback
 }
 
+// openVerified is like openDecrypted, but also checks that a file that is named like a scheduled snapshot holds that snapshot.
+func openVerified(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	file, err := openDecrypted(ctx, cmd, name)
+	named, isScheduled := replay.ParseSnapshot(path.Base(name))
+	if err != nil || !isScheduled {
+		return file, err
+	}
+	defer showActivity(ctx, cmd, "Verifying the snapshot")()
+	if err := named.Verify(io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
 // openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file must
 // be encrypted if it is in a bucket or is named like a scheduled snapshot. Other files need not be, because "snapshot save" does
 // not encrypt its output.
@@ -96,6 +112,10 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	plain, err := keys.Decrypt(ctx, file)
 	if err != nil {
 		return nil, err
+	}
+	if !isScheduled && location.Bucket != "" {
+		cmdline.Warn(cmd, "members do not use names like %s, so this file may be a copy of any of their snapshots",
+			printableKey(path.Base(name)))
 	}
 	decrypted, err := copyToTemporary(plain)
 	if errors.As(err, new(*fs.PathError)) {
