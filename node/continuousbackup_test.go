@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
 	"holdfast/node/backup/schedule"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/assert"
@@ -42,7 +44,7 @@ type backedUpCluster struct {
 	// keys is what requireBackup reads with.
 	keys replay.Keys
 
-	fails, hangs, corrupts, losesResponses, listsLogSlowly                 atomic.Bool
+	fails, hangs, corrupts, losesResponses, listsLogSlowly, listsNever     atomic.Bool
 	failsToList, failsToRead, deniesReads, deniesDeletions, rejectsUploads atomic.Bool
 	listings                                                               atomic.Int64
 }
@@ -90,6 +92,10 @@ func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive b
 	s.faults.listings.Add(1)
 	if s.faults.failsToList.Load() {
 		return func(yield func(backup.File, error) bool) { yield(backup.File{}, errors.New("injected failure")) }
+	}
+	if s.faults.listsNever.Load() {
+		<-ctx.Done()
+		time.Sleep(time.Millisecond) // like a system call, it ends after the caller has given up
 	}
 	if dir != "" && s.faults.listsLogSlowly.Load() {
 		time.Sleep(time.Minute)
@@ -905,4 +911,239 @@ func TestKeyForAnotherBucketDoesNotPauseBackup(t *testing.T) {
 		})
 		c.requireRunning()
 	})
+}
+
+// causes returns the causes in the leader's health report, or nil if the cluster is healthy.
+func (c *backedUpCluster) causes() []string {
+	if report := c.Leader().Health(); report.State != health.Healthy {
+		return report.Causes
+	}
+	return nil
+}
+
+// requireHealthy checks the health once per second, while a client writes.
+func (c *backedUpCluster) requireHealthy(d time.Duration) {
+	c.t.Helper()
+	for range d / time.Second {
+		c.write(1, time.Second)
+		require.Empty(c.t, c.causes())
+	}
+}
+
+func TestFollowerThatCannotContinueBackupIsReported(t *testing.T) {
+	for name, tt := range map[string]struct {
+		faults func(*backedUpCluster) *atomic.Bool
+		want   string
+	}{
+		"no credentials": {faults: func(f *backedUpCluster) *atomic.Bool { return &f.fails }, want: "injected failure"},
+		"no listing":     {faults: func(f *backedUpCluster) *atomic.Bool { return &f.failsToList }, want: "injected failure"},
+		"no reading":     {faults: func(f *backedUpCluster) *atomic.Bool { return &f.deniesReads }, want: "permission denied"},
+		"no response":    {faults: func(f *backedUpCluster) *atomic.Bool { return &f.listsNever }, want: "has not responded"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c, _, _ := startWithKeys(t, time.Hour)
+				own := newBackedUp(t, 1, time.Hour, c.dir) // never started; it provides separate faults
+				tt.faults(own).Store(true)
+				follower := c.restartFollower(func(s *schedule.Config) { s.Open = own.Nodes[0].Config.Schedule.Open })
+				time.Sleep(30 * time.Second)
+				require.Len(t, c.causes(), 1)
+				assert.Regexp(t, "^member "+follower.Config.Name+" [^,]*: cannot read .* cannot continue the backup .*"+tt.want, c.causes()[0])
+				assert.NoError(t, follower.CheckReady())
+				assert.True(t, follower.Member().FreshHealth().Confirmed)
+				c.requireRunning()
+
+				tt.faults(own).Store(false)
+				time.Sleep(45 * time.Second)
+				assert.Empty(t, c.causes())
+			})
+		})
+	}
+}
+
+func TestFollowerWithWrongKeyIsReported(t *testing.T) {
+	for name, mistake := range map[string]func(c *backedUpCluster, own keyFile, others []keyFile, key string){
+		"another key": func(c *backedUpCluster, own keyFile, _ []keyFile, _ string) { own.set(newKeyFile(c.t).key) },
+		"no key file": func(c *backedUpCluster, own keyFile, _ []keyFile, _ string) {
+			require.NoError(c.t, os.Remove(own.path))
+		},
+		"missed by a rotation": func(c *backedUpCluster, _ keyFile, others []keyFile, key string) {
+			next := newKeyFile(c.t).key
+			for _, file := range others {
+				c.keys = file.set(next, key)
+			}
+			c.writeEntries(1)
+			c.write(1, 5*time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c, files, key := startWithKeys(t, 5*time.Minute)
+				follower := c.restartFollower(func(*schedule.Config) {})
+				own := files[follower]
+				delete(files, follower)
+				mistake(c, own, slices.Collect(maps.Values(files)), key)
+				time.Sleep(30 * time.Second)
+				require.Len(t, c.causes(), 1)
+				assert.Regexp(t, "^member "+follower.Config.Name+" [^,]*: cannot continue the backup", c.causes()[0])
+				assert.Contains(t, c.causes()[0], own.path)
+				c.requireRunning()
+
+				correct, err := os.ReadFile(files[c.Leader()].path)
+				require.NoError(t, err)
+				own.set(string(correct))
+				time.Sleep(15 * time.Second)
+				assert.Empty(t, c.causes())
+			})
+		})
+	}
+}
+
+func TestAccessCheckNeitherStopsBackupNorReplacesLeadersCheck(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		original := startBackedUp(t, 3, time.Hour)
+		clone := original.clone(time.Hour)
+		original.writeEntries(50)
+		original.takeSnapshot()
+		original.fails.Store(true)
+
+		// The clone's leader cannot reach the location, so only the access checks see that it is ahead.
+		var blocked atomic.Pointer[clustertest.Node]
+		for _, n := range clone.Nodes {
+			open := n.Config.Schedule.Open
+			n.Config.Schedule.LogInterval = 0
+			n.Config.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
+				if first := blocked.Load(); first == nil || first == n {
+					return nil, errors.New("injected failure")
+				}
+				return open(ctx, writer)
+			}
+		}
+		clone.Start()
+		blocked.Store(clone.Leader())
+		time.Sleep(time.Minute)
+		follower := clone.restartFollower(func(*schedule.Config) {})
+		require.Empty(t, follower.Warnings())
+		require.False(t, follower.Stats().BackupStopped)
+
+		require.NoError(t, clone.Leader().Member().TransferLeadership(follower.Member().ID()))
+		time.Sleep(5 * time.Second)
+		assert.True(t, follower.Stats().BackupStopped)
+	})
+}
+
+func TestOutageOfLocationIsOneProblem(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newBackedUp(t, 3, time.Hour, t.TempDir())
+		for _, n := range c.Nodes {
+			open := n.Config.Schedule.Open
+			n.Config.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
+				storage, err := open(ctx, writer)
+				if err != nil {
+					return nil, fmt.Errorf("from %s: %w", n.Config.Name, err) // like the source address in a network error
+				}
+				return storage, nil
+			}
+		}
+		c.Start()
+		c.requireHealthy(10 * time.Second)
+		c.fails.Store(true)
+		c.restart(func(*schedule.Config) {})
+		for range 60 {
+			require.Len(t, c.causes(), 1)
+			for _, n := range c.Nodes {
+				require.Contains(t, c.causes()[0], "member "+n.Config.Name)
+			}
+			c.write(1, time.Second)
+		}
+		assert.Contains(t, c.causes()[0], "is behind")
+		c.fails.Store(false)
+		time.Sleep(15 * time.Second)
+		assert.Empty(t, c.causes())
+	})
+}
+
+func TestAccessCheckRaisesNoFalseAlarm(t *testing.T) {
+	const interval = 5 * time.Second
+	for name, run := range map[string]func(*testing.T){
+		"rotation": func(t *testing.T) {
+			c, files, old := startWithKeys(t, interval)
+			next := newKeyFile(t).key
+			for _, step := range [][]string{{old, next}, {next, old}, {next}} {
+				for _, n := range c.Nodes {
+					files[n].set(step...)
+					c.requireHealthy(2 * interval)
+				}
+				c.requireHealthy(3 * interval) // the files of the old key expire
+			}
+		},
+		"key file that is being copied": func(t *testing.T) {
+			c, files, key := startWithKeys(t, time.Hour)
+			for _, file := range files {
+				require.NoError(t, os.Truncate(file.path, 0))
+			}
+			c.requireHealthy(9 * time.Second)
+			for _, file := range files {
+				file.set(key)
+			}
+			c.requireHealthy(30 * time.Second)
+		},
+		"empty bucket": func(t *testing.T) {
+			c := newBackedUp(t, 3, time.Hour, t.TempDir())
+			c.rejectsUploads.Store(true)
+			c.restart(newKeyFile(t).use)
+			for _, n := range c.Nodes {
+				assert.NotContains(t, fmt.Sprint(n.Warnings()), "cannot continue")
+			}
+		},
+		"pruning after a listing": func(t *testing.T) {
+			c, _, _ := startWithKeys(t, interval)
+			c.restartFollower(func(s *schedule.Config) {
+				open := s.Open
+				s.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
+					storage, err := open(ctx, writer)
+					return slowReader{Storage: storage, delay: 4 * interval}, err
+				}
+			})
+			c.requireHealthy(5 * time.Minute)
+		},
+		"unshared directories": func(t *testing.T) {
+			c := newBackedUp(t, 3, interval, t.TempDir())
+			key := newKeyFile(t)
+			for _, n := range c.Nodes {
+				dir := filepath.Join(c.dir, n.Config.Name)
+				key.use(&n.Config.Schedule)
+				n.Config.Schedule.Dir = dir
+				n.Config.Schedule.Open = func(_ context.Context, writer string) (backup.Storage, error) {
+					if writer != "" {
+						assert.NoError(t, os.MkdirAll(dir, 0o700))
+					}
+					return backup.OpenDirectory(dir, writer)
+				}
+			}
+			c.Start()
+			c.requireHealthy(4 * interval)
+			assert.Len(t, c.files("*"), 1, "a check creates no directory")
+			follower := c.restartFollower(func(*schedule.Config) {})
+			require.NoError(t, c.Leader().Member().TransferLeadership(follower.Member().ID()))
+			time.Sleep(interval)
+			c.requireHealthy(4 * interval)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { bubble.Test(t, run) })
+	}
+}
+
+// slowReader opens each file after a delay.
+type slowReader struct {
+	backup.Storage
+	delay time.Duration
+}
+
+func (s slowReader) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	select {
+	case <-time.After(s.delay):
+	case <-ctx.Done():
+	}
+	return s.Storage.Open(ctx, name)
 }

@@ -1,10 +1,48 @@
 package health
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"holdfast/kernel"
 )
+
+// The beginnings of a member's warnings about the snapshot location. Other members match these texts.
+const (
+	BackupBehind       = "the continuous backup to"
+	SnapshotFailed     = "failed to save a snapshot to"
+	LocationUnreadable = "cannot read the snapshot location"
+)
+
+// IsBackupFailure reports whether a warning means that the leader fails to write the backup.
+func IsBackupFailure(warning string) bool {
+	return strings.HasPrefix(warning, BackupBehind) || strings.HasPrefix(warning, SnapshotFailed)
+}
+
+// mergeLocationWarnings makes an outage of the snapshot location one problem, although each member has its own error. It keeps
+// the leader's failure, or else one member's, and adds the other members to that text. labels holds the members of each warning.
+func mergeLocationWarnings(labels map[string][]string) {
+	isUnreadable := func(warning string) bool { return strings.HasPrefix(warning, LocationUnreadable) }
+	texts := slices.Sorted(maps.Keys(labels))
+	kept := slices.IndexFunc(texts, IsBackupFailure)
+	if kept < 0 {
+		kept = slices.IndexFunc(texts, isUnreadable)
+	}
+	var others []string
+	for i, text := range texts {
+		if i != kept && isUnreadable(text) {
+			others = append(others, labels[text]...)
+			delete(labels, text)
+		}
+	}
+	if len(others) > 0 {
+		slices.Sort(others)
+		labels[texts[kept]+"; "+strings.Join(others, " and ")+" cannot read the location either"] = labels[texts[kept]]
+		delete(labels, texts[kept])
+	}
+}
 
 // Backup describes what can be recovered from the files of one lineage in one location.
 type Backup struct {

@@ -144,6 +144,7 @@ func (c *Checker) addWarnings(report *Report) {
 			}
 		}
 	}
+	mergeLocationWarnings(labels)
 	for _, text := range slices.Sorted(maps.Keys(labels)) {
 		report.Warn(strings.Join(labels[text], ", "), text)
 	}

@@ -175,6 +175,24 @@ func (l *Lineage) End() (end Point) {
 	return end
 }
 
+// Newest returns the names of the newest files, newest first. There are at most count of them.
+func (l *Lineage) Newest(count int) (names []string) {
+	snapshots := l.Snapshots
+	logs := l.Logs
+	for len(names) < count && len(snapshots)+len(logs) > 0 {
+		s := len(snapshots) - 1
+		f := len(logs) - 1
+		if f < 0 || s >= 0 && snapshots[s].Compare(logs[f].Last) > 0 {
+			names = append(names, snapshots[s].Name())
+			snapshots = snapshots[:s]
+		} else {
+			names = append(names, logs[f].Name())
+			logs = logs[:f]
+		}
+	}
+	return names
+}
+
 // LaterThanEnd returns the log file with the latest time, if that is later than the time of [Lineage.End]. Unless a clock was
 // wrong, two clusters have then continued from the same state, and the end belongs to the one that has more entries.
 func (l *Lineage) LaterThanEnd() (_ LogFile, found bool) {

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -106,6 +107,8 @@ type Schedule struct {
 	saveErr, pruneErr atomic.Pointer[error]
 	// baseErr is the error of an extra base, until any snapshot is saved.
 	baseErr atomic.Pointer[error]
+	// accessErr is the reason why this member could not continue the backup; see monitorAccess.
+	accessErr atomic.Pointer[error]
 	// evicted is when evict last deleted a file.
 	evicted atomic.Pointer[time.Time]
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
@@ -183,8 +186,8 @@ func (s *Schedule) lastSuccess() success {
 	return *s.last
 }
 
-// Warnings returns warnings about overdue snapshots and uploads, failures to delete old files, and files that were deleted
-// early. If the backup has stopped, that is the only warning.
+// Warnings returns warnings about overdue snapshots and uploads, failures to delete old files, files that were deleted
+// early, and this member's access to the location. If the backup has stopped, that is the only warning.
 func (s *Schedule) Warnings() (warnings []string) {
 	if s.Stopped() {
 		return []string{s.stopWarning()}
@@ -194,7 +197,7 @@ func (s *Schedule) Warnings() (warnings []string) {
 		warnings = append(warnings, "scheduled snapshots are overdue: "+reason)
 		// A failed attempt is reported only once a snapshot is overdue.
 		if saveErr != nil {
-			warnings = append(warnings, fmt.Sprintf("failed to save a snapshot to %s: %.500v", s.cfg.Location, *saveErr))
+			warnings = append(warnings, fmt.Sprintf("%s %s: %.500v", health.SnapshotFailed, s.cfg.Location, *saveErr))
 		}
 	}
 	if err := s.pruneErr.Load(); err != nil {
@@ -205,7 +208,11 @@ func (s *Schedule) Warnings() (warnings []string) {
 			"old snapshots in %s, or their log files, were deleted early for lack of disk space; lower --snapshot-retain, or move --snapshot-location to a larger file system",
 			s.cfg.Location))
 	}
-	return append(warnings, s.uploader.warnings()...)
+	warnings = append(warnings, s.uploader.warnings()...)
+	if slices.ContainsFunc(warnings, health.IsBackupFailure) {
+		return warnings // the access check would repeat the cause
+	}
+	return append(warnings, s.accessWarnings()...)
 }
 
 // overdueReason explains why a snapshot is overdue, or returns "" if none is.
@@ -228,9 +235,10 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 	return ""
 }
 
-// Run saves snapshots and uploads the log while this member is the leader. On any member, it deletes old files when the
-// Raft log needs their disk space. It returns when ctx is done.
+// Run saves snapshots and uploads the log while this member is the leader. On any member, it checks the access to the location,
+// and deletes old files when the Raft log needs their disk space. It returns when ctx is done.
 func (s *Schedule) Run(ctx context.Context) {
+	go s.monitorAccess(ctx)
 	if s.cfg.LogInterval > 0 {
 		go s.uploader.run(ctx)
 	}

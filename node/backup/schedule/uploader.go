@@ -14,6 +14,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/wait"
 )
@@ -408,7 +409,7 @@ func (u *uploader) warnings() (warnings []string) {
 				reason += fmt.Sprintf(", and the last attempt failed: %v", *err)
 			}
 		}
-		warnings = append(warnings, fmt.Sprintf("the continuous backup to %s is behind: %.500s", cfg.Location, reason))
+		warnings = append(warnings, fmt.Sprintf("%s %s is behind: %.500s", health.BackupBehind, cfg.Location, reason))
 	}
 	return warnings
 }
