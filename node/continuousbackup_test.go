@@ -1147,3 +1147,48 @@ func (s slowReader) Open(ctx context.Context, name string) (io.ReadCloser, error
 	}
 	return s.Storage.Open(ctx, name)
 }
+
+func TestSnapshotOfFollowerLeavesNoGapInListing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		follower := c.restartFollower(func(*schedule.Config) {}).Member()
+		c.rejectsUploads.Store(true)
+		c.write(1, 2*logInterval)
+		c.rejectsUploads.Store(false)
+		_, err := follower.SaveSnapshot(t.Context(), false /* beforeRestore */)
+		require.NoError(t, err)
+		listed := follower.ListSaved(t.Context(), replay.Target{}).Lineages[0]
+		require.Len(t, listed.Ranges, 2)
+		assert.True(t, listed.Ranges[0].AwaitsLog)
+		assert.Empty(t, listed.Gaps)
+		c.requireRunning()
+	})
+}
+
+func TestListingFailsOnlyIfItShowsNothing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		inBucket, empty, unreadable, want bool
+	}{
+		"a bucket":               {inBucket: true},
+		"an empty bucket":        {inBucket: true, empty: true},
+		"an unreadable bucket":   {inBucket: true, unreadable: true, want: true},
+		"directories":            {},
+		"empty directories":      {empty: true, want: true},
+		"unreadable directories": {unreadable: true, want: true},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newBackedUp(t, 3, time.Hour, t.TempDir())
+			c.rejectsUploads.Store(tt.empty)
+			c.restart(func(s *schedule.Config) {
+				if tt.inBucket {
+					s.Dir = ""
+				}
+			})
+			c.Nodes[2].Stop()
+			c.failsToList.Store(tt.unreadable)
+			saved := c.Nodes[0].Member().ListSaved(t.Context(), replay.Target{})
+			assert.NotEmpty(t, saved.Failures, name)
+			assert.Equal(t, tt.want, saved.Failed, name)
+		})
+	}
+}

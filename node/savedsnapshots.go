@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
 	"holdfast/node/backup/schedule"
@@ -59,8 +60,20 @@ type Saved struct {
 	// Snapshots and Lineages are sorted oldest first, except that unrelated lineages precede all others.
 	Snapshots []SavedSnapshot
 	Lineages  []SavedLineage
-	// Failures has an error for each member whose files are missing.
+	// Members describes the members that have listed their location, sorted by name.
+	Members []BackupMember
+	// Failures has an error for each member whose files are missing. Failed is set if the result therefore shows nothing about
+	// the backup, not even that it is empty.
 	Failures []error
+	Failed   bool
+}
+
+// BackupMember describes how a member writes the backup as the leader.
+type BackupMember struct {
+	Name      string
+	Encrypted bool
+	// Keys holds the results of [replay.Keys.IDs]. The first key encrypts. It is empty if the member has not reported its keys.
+	Keys []string
 }
 
 // SnapshotSchedule returns this node's schedule, whose Location is empty if scheduled snapshots are disabled.
@@ -122,13 +135,34 @@ func (m *Member) ListSaved(ctx context.Context, target replay.Target) Saved {
 	}
 	logs := m.replica.ListLocations(ctx, replica.ListingQuery{WithLog: true, Target: target}, func(id uint64) bool { return listers[id] })
 
-	saved := Saved{Snapshots: m.mergeSnapshots(snapshots), Lineages: m.mergeLineages(logs)}
+	saved := Saved{Snapshots: m.mergeSnapshots(snapshots), Lineages: m.mergeLineages(logs), Members: m.backupMembers(snapshots)}
 	for _, result := range slices.Concat(snapshots, logs) {
 		if result.Err != nil {
 			saved.Failures = append(saved.Failures, fmt.Errorf("cannot list the snapshots of member %s: %w", m.nameOf(result.Member), result.Err))
 		}
 	}
+	// One member can list a whole bucket, but a directory may be empty only because its member has never been the leader.
+	listedBucket := slices.ContainsFunc(logs, func(result *replica.MemberListing) bool { return result.Err == nil && result.InBucket })
+	saved.Failed = len(saved.Failures) > 0 && len(saved.Lineages) == 0 && !listedBucket
 	return saved
+}
+
+// backupMembers returns [Saved.Members].
+func (m *Member) backupMembers(results []*replica.MemberListing) (members []BackupMember) {
+	published := m.Applied().MemberSettings
+	for _, result := range results {
+		if result.Err != nil || result.Location == "" {
+			continue
+		}
+		encrypts := func(s kernel.MemberSettings) bool { return s.ID == result.Member && s.SnapshotEncrypted }
+		members = append(members, BackupMember{
+			Name:      m.nameOf(result.Member),
+			Encrypted: len(result.Keys) > 0 || slices.ContainsFunc(published, encrypts),
+			Keys:      result.Keys,
+		})
+	}
+	slices.SortFunc(members, func(a, b BackupMember) int { return cmp.Compare(a.Name, b.Name) })
+	return members
 }
 
 // mergeLineages returns [Saved.Lineages]. Members share an entry if they can recover the same ranges from the same path.

@@ -22,8 +22,19 @@ type Snapshots struct {
 	Snapshots []Snapshot `json:"snapshots"`
 	// Lineages describes what can be recovered from each location. The current lineage comes last.
 	Lineages []Lineage `json:"lineages"`
-	// Warnings describes the members whose snapshots are missing from the list.
+	// Members describes the members that have listed their location, sorted by name.
+	Members []BackupMember `json:"members,omitempty"`
+	// Warnings describes the members whose snapshots are missing from the list. Failed is set if the list therefore shows
+	// nothing about the backup, not even that it is empty.
 	Warnings []string `json:"warnings,omitempty"`
+	Failed   bool     `json:"failed,omitempty"`
+}
+
+// BackupMember is the JSON form of [node.BackupMember].
+type BackupMember struct {
+	Name      string   `json:"name"`
+	Encrypted bool     `json:"encrypted"`
+	Keys      []string `json:"keys,omitempty"`
 }
 
 // Lineage describes what can be recovered from the files of one lineage in one location.
@@ -117,6 +128,10 @@ func (h *handler) listSnapshots(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	for _, s := range saved.Snapshots {
 		response.Snapshots = append(response.Snapshots, snapshotOf(s))
 	}
+	for _, m := range saved.Members {
+		response.Members = append(response.Members, BackupMember(m))
+	}
+	response.Failed = saved.Failed
 	for _, err := range saved.Failures {
 		response.Warnings = append(response.Warnings, err.Error())
 	}
@@ -131,7 +146,7 @@ func takeSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, beforeRestore bool
 	case errors.Is(err, node.ErrNoSchedule):
 		httpd.SendMessage(ctx, fasthttp.StatusConflict, err.Error())
 	case errors.Is(err, node.ErrSnapshotKeys), errors.Is(err, node.ErrLocationAhead):
-		httpd.SendMessage(ctx, fasthttp.StatusPreconditionFailed, err.Error()) // includes its own advice
+		httpd.SendMessage(ctx, fasthttp.StatusFailedDependency, err.Error()) // includes its own advice
 	case errors.Is(err, node.ErrNoSpace):
 		httpd.SendMessage(ctx, fasthttp.StatusInsufficientStorage, err.Error()) // includes its own advice
 	case errors.Is(err, node.ErrNotSaved) && node.Temporary(err) == nil:

@@ -52,7 +52,7 @@ type Backup struct {
 	// Ranges holds the newest ranges, oldest first. Omitted is the number of older ones.
 	Ranges  []BackupRange `json:"ranges"`
 	Omitted int           `json:"omitted_ranges,omitempty"`
-	// Gaps holds the gaps between those ranges, and between the last one and End.
+	// Gaps holds the gaps between those ranges, and between the last one and End. Entries that are not uploaded yet are no gap.
 	Gaps []BackupGap `json:"gaps"`
 	// End is the newest point in any file, if known.
 	End BackupPoint `json:"end,omitzero"`
@@ -60,8 +60,9 @@ type Backup struct {
 
 // BackupRange is the JSON form of [holdfast/node/backup/replay.Range].
 type BackupRange struct {
-	First BackupPoint `json:"first"`
-	Last  BackupPoint `json:"last"`
+	First     BackupPoint `json:"first"`
+	Last      BackupPoint `json:"last"`
+	AwaitsLog bool        `json:"awaits_log,omitempty"`
 }
 
 // BackupGap holds the recoverable points around a gap. Either may be missing.

@@ -203,7 +203,8 @@ func (l *Lineage) LaterThanEnd() (_ LogFile, found bool) {
 	return latest, latest.Last.Time.After(l.End().Time)
 }
 
-// Ranges returns what can be recovered if all files are intact, oldest first. There is a gap between any two ranges.
+// Ranges returns what can be recovered if all files are intact, oldest first. There is a gap between any two ranges,
+// unless the first has AwaitsLog.
 func (l *Lineage) Ranges() (ranges []Range) {
 	logs := slices.Clone(l.Logs)
 	slices.SortFunc(logs, func(a, b LogFile) int { return cmp.Compare(a.First, b.First) })
@@ -221,7 +222,25 @@ func (l *Lineage) Ranges() (ranges []Range) {
 			}
 		}
 	}
+	passed := l.uploaderPosition()
+	for i := range len(ranges) - 1 {
+		ranges[i].AwaitsLog = ranges[i].Last.Index >= passed
+	}
 	return ranges
+}
+
+// uploaderPosition returns the highest log index that the uploads are known to have passed. The leader saves an extra base when
+// it has skipped entries.
+func (l *Lineage) uploaderPosition() (index kernel.LogIndex) {
+	if n := len(l.Logs); n > 0 {
+		index = l.Logs[n-1].Last.Index
+	}
+	for _, s := range l.Snapshots {
+		if s.Kind == ExtraBase {
+			index = max(index, s.Index)
+		}
+	}
+	return index
 }
 
 // outline returns the bounds of the ranges and the ends of the log files, in log order. It omits the snapshots within a
@@ -259,6 +278,7 @@ func (l *Lineage) locate(target Target) (Range, error) {
 	for _, r := range slices.Backward(ranges) {
 		if !target.precedes(r.First) {
 			failure.Before = &r.Last
+			failure.AwaitsLog = r.AwaitsLog
 			break
 		}
 		failure.After = &r.First

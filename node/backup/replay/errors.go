@@ -55,6 +55,8 @@ type UnrecoverableError struct {
 	// Before and After are the nearest recoverable points, or nil if there is none. They may rely on files that have not
 	// been read.
 	Before, After *Point
+	// AwaitsLog is set if the entries after Before are merely not uploaded; see [Range].
+	AwaitsLog bool
 	// Cause is the error of a file that is needed. It is nil if the location has no such file.
 	Cause error
 }
@@ -65,6 +67,8 @@ func (e *UnrecoverableError) Error() string {
 	switch {
 	case e.Cause != nil:
 		reason = e.Cause.Error()
+	case e.AwaitsLog:
+		reason = "the log has not been uploaded that far"
 	case e.Before == nil:
 		reason = "no snapshot precedes it"
 	case e.After == nil && !e.Target.isEnd():

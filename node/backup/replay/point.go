@@ -79,7 +79,12 @@ func (t Target) precedes(p Point) bool { return t.compare(p) < 0 }
 
 // Range is a series of points that can all be recovered, including First and Last. It begins with a snapshot. If no log
 // file continues that snapshot, First and Last have the same index.
-type Range struct{ First, Last Point }
+type Range struct {
+	First, Last Point
+	// AwaitsLog is set if a later snapshot is merely ahead of the newest log file. The entries in between are then no gap: the
+	// leader uploads them within a log interval, unless the log is off or the cluster is lost.
+	AwaitsLog bool
+}
 
 // Contains reports whether a target is in the range. It returns false for the zero Target.
 func (r Range) Contains(t Target) bool { return t.compare(r.First) >= 0 && t.compare(r.Last) <= 0 }

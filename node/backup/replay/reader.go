@@ -181,8 +181,8 @@ func (r *Reader) seek(ctx context.Context, c *chain, target Target, end kernel.L
 type Step struct {
 	// The step covers the entries after From, up to and including To.
 	From, To Point
-	// Gap is set if those entries are missing or cannot be used.
-	Gap bool
+	// Gap is set if those entries are missing or cannot be used. AwaitsLog is also set if they are merely not uploaded; see [Range].
+	Gap, AwaitsLog bool
 	// Events holds the changes of v3 keys, in revision order.
 	Events []mvcc.Event
 	// Restores holds the point after each restore of the whole store, which changes keys without events.
@@ -233,6 +233,7 @@ func (r *Reader) Changes(ctx context.Context, since Target, visit func(Step) boo
 		step = Step{From: at, To: end, Gap: true}
 		if c != nil {
 			step.To = c.base.Point
+			step.AwaitsLog = at.Index >= r.Lineage.uploaderPosition()
 		}
 	}
 	return nil

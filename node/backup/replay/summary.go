@@ -14,11 +14,11 @@ func Summarize(lineage string, ranges []Range, end Point, limit int) health.Back
 	var last health.BackupPoint
 	for i, r := range ranges[summary.Omitted:] {
 		first := health.BackupPoint(r.First)
-		if i > 0 {
+		if i > 0 && !summary.Ranges[i-1].AwaitsLog {
 			summary.Gaps = append(summary.Gaps, health.BackupGap{After: last, Before: first})
 		}
 		last = health.BackupPoint(r.Last)
-		summary.Ranges = append(summary.Ranges, health.BackupRange{First: first, Last: last})
+		summary.Ranges = append(summary.Ranges, health.BackupRange{First: first, Last: last, AwaitsLog: r.AwaitsLog})
 	}
 	if last.Index < end.Index {
 		summary.Gaps = append(summary.Gaps, health.BackupGap{After: last})

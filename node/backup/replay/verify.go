@@ -19,11 +19,20 @@ const maxVerifyAttempts = 5
 type Verification struct {
 	// Listed is when the files were listed. Later files have not been verified.
 	Listed time.Time
-	// Usable holds the files that have passed. Its ranges are what can be recovered.
+	// Usable holds the files that have passed.
 	Usable *Lineage
 	// Problems has a [FileError] for each bad file, and then an error that wraps ErrGap for each gap inside the log. It is empty
 	// only if Usable has a snapshot.
 	Problems []error
+}
+
+// Ranges returns what can be recovered. If there are problems, the log files that Usable lacks may have been uploaded.
+func (v *Verification) Ranges() []Range {
+	ranges := v.Usable.Ranges()
+	for i := range ranges {
+		ranges[i].AwaitsLog = ranges[i].AwaitsLog && len(v.Problems) == 0
+	}
+	return ranges
 }
 
 // Verify lists the lineage again, and reads all its files. It loads each snapshot, replays the log through the next one, and

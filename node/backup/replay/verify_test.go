@@ -64,6 +64,40 @@ func (s *source) verify(r *Reader) (ranges string, bad []string, gaps int) {
 	return strings.TrimSpace(ranges), bad, gaps
 }
 
+func TestEntriesThatAreNotUploadedAreNoGap(t *testing.T) {
+	for layout, gaps := range map[string]int{
+		"s1 s5":               0,
+		"s1 2-3 s5":           0,
+		"s1 2-3 s5 s7":        0,
+		"s1 2-3 s5 6-6":       1,
+		"s1 2-3 b5":           1,
+		"s1 2-3 s5 6-6 s9":    1,
+		"s1 2-3 s5 b7 s9":     2,
+		"s1 2-3 5-6":          1,
+		"s1 2-3 s5 4-6 b6 s9": 0,
+	} {
+		s, _ := saveFiles(t, layout)
+		r := s.reader()
+		assert.Len(t, Summarize("", r.Lineage.Ranges(), r.Lineage.End(), 10).Gaps, gaps, layout)
+		found := 0
+		require.NoError(t, r.Changes(t.Context(), Target{}, func(step Step) bool {
+			if step.Gap && !step.AwaitsLog {
+				found++
+			}
+			return true
+		}))
+		assert.Equal(t, gaps, found, layout)
+	}
+
+	s, paths := saveFiles(t, "s1 2-3 s5")
+	_, err := s.reader().Rebuild(t.Context(), Target{Index: 4})
+	assert.ErrorContains(t, err, "the log has not been uploaded that far")
+	require.NoError(t, os.Truncate(paths["2-3"], 5))
+	result, err := s.reader().Verify(t.Context())
+	require.NoError(t, err)
+	assert.False(t, result.Ranges()[0].AwaitsLog, "a damaged file leaves a gap")
+}
+
 func TestVerifyReportsOnlyGapsInsideLog(t *testing.T) {
 	for name, tt := range map[string]struct {
 		layout, ranges string

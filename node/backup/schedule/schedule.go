@@ -615,6 +615,8 @@ func (s *Schedule) List(ctx context.Context, q replica.ListingQuery) (replica.Li
 		}
 		return listing, err
 	}
+	keys, _ := s.keys() // a listing needs none, and monitorAccess reports the error
+	listing.Keys = keys.IDs()
 	catalog, err := s.catalog(ctx, replay.ListSnapshots)
 	for _, l := range catalog {
 		for _, snapshot := range l.Snapshots[max(len(l.Snapshots)-MaxListed, 0):] {

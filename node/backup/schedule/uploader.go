@@ -358,6 +358,9 @@ func (u *uploader) upload(ctx context.Context, log *replica.AppliedLog, after ke
 		u.ranges = u.ranges[:i+1]
 		u.ranges[i].Last = log.Last
 	}
+	for i := range u.ranges {
+		u.ranges[i].AwaitsLog = false // what the new file does not cover is a gap
+	}
 	return nil
 }
 

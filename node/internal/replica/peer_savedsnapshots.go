@@ -41,6 +41,8 @@ type Listing struct {
 	InBucket  bool
 	Snapshots []SavedSnapshot
 	Lineages  []ListedLineage
+	// Keys is the result of [replay.Keys.IDs] for the member's key file. It is empty if that cannot be read.
+	Keys []string `json:",omitempty"`
 }
 
 // ListedLineage describes the files of one lineage in a [Listing].

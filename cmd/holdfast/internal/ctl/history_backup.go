@@ -118,7 +118,7 @@ func (h *backupHistory) add(step replay.Step) {
 	if n := len(h.gaps); step.Gap && n > 0 && h.gaps[n-1].Last == step.From {
 		h.gaps[n-1].Last = step.To
 	} else if step.Gap && h.follows(step.To) {
-		h.gaps = append(h.gaps, replay.Range{First: step.From, Last: step.To})
+		h.gaps = append(h.gaps, replay.Range{First: step.From, Last: step.To, AwaitsLog: step.AwaitsLog})
 	}
 	for _, p := range step.Restores {
 		if h.follows(p) {
@@ -265,7 +265,11 @@ func (h *backupHistory) warnings(start replay.Target) (warnings []string) {
 		add("the backup begins at %v; the changes up to that point are not listed", first)
 	}
 	for _, gap := range h.gaps {
-		add("the log has a gap after %v, up to %v; those changes are not listed", gap.First, gap.Last)
+		problem := "has a gap"
+		if gap.AwaitsLog {
+			problem = "has not been uploaded"
+		}
+		add("the log %s after %v, up to %v; those changes are not listed", problem, gap.First, gap.Last)
 	}
 	for _, p := range h.restores {
 		add("a restore replaced the whole store at %v; its changes are not listed", p)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -21,7 +20,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
-	"holdfast/node/health"
 
 	"github.com/urfave/cli/v3"
 )
@@ -287,13 +285,4 @@ func (l *backupLocation) suggest(values []string) string {
 		advice += " with --lineage " + l.lineage.Name
 	}
 	return advice
-}
-
-// summarizeLineages returns the JSON form of [describeRanges].
-func summarizeLineages(catalog replay.Catalog) []health.Backup {
-	list := []health.Backup{}
-	for _, l := range catalog {
-		list = append(list, replay.Summarize(l.Name, l.Ranges(), l.End(), math.MaxInt))
-	}
-	return list
 }

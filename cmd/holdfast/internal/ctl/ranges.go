@@ -36,10 +36,14 @@ func describeRanges(lineage string, ranges []replay.Range, end replay.Point) str
 			line("Recoverable", "%v to %v", first, last)
 		}
 
+		awaitsLog := ranges[n-1].AwaitsLog
 		ranges = ranges[n:]
-		if len(ranges) > 0 {
+		switch {
+		case len(ranges) > 0 && awaitsLog:
+			line("Not uploaded", "the log between %v and %v", last, ranges[0].First)
+		case len(ranges) > 0:
 			line("Gap", "between %v and %v", last, ranges[0].First)
-		} else if end.Index > last.Index {
+		case end.Index > last.Index:
 			line("Gap", "after %v: the later log, up to %v, has no snapshot to start from", last, end)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"holdfast/node/health"
 )
 
-// describeLocations returns what can be recovered from the locations of a running cluster, and its log interval.
+// describeLocations returns what can be recovered from the locations of a running cluster, its log interval and its keys.
 func describeLocations(list inspect.Snapshots) (text string) {
 	for _, l := range list.Lineages {
 		heading := "Backup"
@@ -26,7 +26,7 @@ func describeLocations(list inspect.Snapshots) (text string) {
 	default:
 		text += fmt.Sprintf("\nThe leader stores the log every %v.\n", time.Duration(list.Schedule.LogIntervalMillis)*time.Millisecond)
 	}
-	return text
+	return text + describeEncryption(list.Members)
 }
 
 // describeRecoverable returns a section with the ranges and gaps that a cluster has reported.
@@ -39,7 +39,7 @@ func describeRecoverable(heading string, b health.Backup) string {
 	}
 	var ranges []replay.Range
 	for _, r := range b.Ranges {
-		ranges = append(ranges, replay.Range{First: replay.Point(r.First), Last: replay.Point(r.Last)})
+		ranges = append(ranges, replay.Range{First: replay.Point(r.First), Last: replay.Point(r.Last), AwaitsLog: r.AwaitsLog})
 	}
 	lines := describeRanges(b.Lineage, ranges, replay.Point(b.End))
 	if lines == "" {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"os/signal"
@@ -24,6 +25,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/backup/archive"
 	"holdfast/node/backup/replay"
+	"holdfast/node/health"
 
 	"github.com/urfave/cli/v3"
 )
@@ -318,10 +320,13 @@ func snapshotListCommand() *cli.Command {
 		Description: "Without LOCATION, this lists the scheduled snapshots of all members, and requires the root role.\n" +
 			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.\n\n" +
 			"The list ends with the ranges that \"holdfast snapshot save --from\" can recover. It is based on the\n" +
-			"names of the files, and does not verify them. In a gap, the log was off, has expired or is missing.\n\n" +
+			"names of the files, and does not verify them. In a gap, the log was off, has expired or is missing.\n" +
+			"A log that is \"not uploaded\" ends before a newer snapshot; a running cluster uploads it within seconds.\n\n" +
+			"The list also shows whether the backup is encrypted. A key is identified by the first eight digits of\n" +
+			"the SHA-256 hash of its line in the key file. With LOCATION, that requires --snapshot-key-file.\n\n" +
 			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +
 			"cluster. Such snapshots are never deleted automatically.",
-		Flags: []cli.Flag{keyFileFlag()}, // the names are not encrypted, but scripts pass the same flags to each command
+		Flags: []cli.Flag{keyFileFlag()},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Present() {
 				return snapshotListLocation(ctx, cmd)
@@ -369,6 +374,10 @@ func snapshotListScheduled(ctx context.Context, cmd *cli.Command, c *client.Clie
 		return requestError("snapshot list", c, err)
 	}
 	printWarnings(cmd, list.Warnings)
+	if list.Failed {
+		return commandError("snapshot list", strings.Join(c.Endpoints(), ","), errors.New("cannot list the backup"),
+			`check that the members are running and can read their --snapshot-location, or read it from here with "holdfast snapshot list LOCATION"`)
+	}
 	if list.Schedule == nil {
 		cmdline.Warn(cmd, "this member has no snapshot schedule; %s", scheduleAdvice)
 	}
@@ -431,5 +440,15 @@ func snapshotListLocation(ctx context.Context, cmd *cli.Command) error {
 	if len(location.catalog) > 0 {
 		text.WriteString("\n" + location.describe())
 	}
-	return printTextOrJSON(cmd, map[string]any{"snapshots": entries, "lineages": summarizeLineages(location.catalog)}, text.String())
+	type lineageEntry struct {
+		health.Backup
+		fileEncryption
+	}
+	lineages := []lineageEntry{}
+	for _, l := range location.catalog {
+		encryption, sentence := location.encryptionOf(ctx, l)
+		text.WriteString(sentence)
+		lineages = append(lineages, lineageEntry{Backup: replay.Summarize(l.Name, l.Ranges(), l.End(), math.MaxInt), fileEncryption: encryption})
+	}
+	return printTextOrJSON(cmd, map[string]any{"snapshots": entries, "lineages": lineages}, text.String())
 }

@@ -9,9 +9,13 @@ import (
 	"math"
 	"os"
 	"path"
+	"slices"
+	"strings"
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/httpd/inspect"
+	"holdfast/internal/logs"
 	"holdfast/node/backup/archive"
 	"holdfast/node/backup/replay"
 
@@ -130,6 +134,62 @@ func noteUnencrypted(cmd *cli.Command) {
 	if cmd.String(keyFileFlagName) != "" {
 		cmdline.Note(cmd, "Unlike the continuous backup, the saved snapshot is not encrypted.")
 	}
+}
+
+// fileEncryption describes the newest file of a lineage. Encrypted is nil if that file cannot be read, and Key is empty if no
+// key opens it.
+type fileEncryption struct {
+	Encrypted *bool  `json:"encrypted,omitempty"`
+	Key       string `json:"key,omitempty"`
+}
+
+// encryptionOf reads the header of a lineage's newest file, and also returns the result as a line of text.
+func (l *backupLocation) encryptionOf(ctx context.Context, lineage *replay.Lineage) (_ fileEncryption, line string) {
+	name := lineage.Newest(1)[0] // a catalog has no empty lineage
+	key, err := replay.KeyOf(ctx, l.storage, name)
+	result := fileEncryption{Encrypted: new(true), Key: key}
+	var state string
+	switch {
+	case err == nil && key != "":
+		state = "encrypted with key " + key
+	case err == nil || errors.Is(err, replay.ErrNotEncrypted):
+		result.Encrypted = new(false)
+		state = "not encrypted"
+	case errors.Is(err, replay.ErrNoKey):
+		state = "encrypted; to identify the key, specify --" + keyFileFlagName
+	case errors.Is(err, replay.ErrWrongKey):
+		state = "encrypted with a key that is not in " + l.cmd.String(keyFileFlagName)
+	default:
+		cmdline.Warn(l.cmd, "cannot tell whether lineage %s is encrypted: %s: %v", lineage.Name, name, stripPath(err))
+		return fileEncryption{}, ""
+	}
+	return result, fmt.Sprintf("The newest file of lineage %s is %s.\n", lineage.Name, state)
+}
+
+// describeEncryption returns a line for each group of members that have the same keys.
+func describeEncryption(members []inspect.BackupMember) (text string) {
+	for len(members) > 0 {
+		first := members[0]
+		var names []string
+		members = slices.DeleteFunc(slices.Clone(members), func(m inspect.BackupMember) bool {
+			same := m.Encrypted == first.Encrypted && slices.Equal(m.Keys, first.Keys)
+			if same {
+				names = append(names, m.Name)
+			}
+			return same
+		})
+		state := "is not encrypted"
+		switch {
+		case len(first.Keys) > 1:
+			state = fmt.Sprintf("is encrypted with key %s (other keys: %s)", first.Keys[0], strings.Join(first.Keys[1:], ", "))
+		case len(first.Keys) == 1:
+			state = "is encrypted with key " + first.Keys[0]
+		case first.Encrypted:
+			state = "is encrypted, but the key is unknown"
+		}
+		text += fmt.Sprintf("On %s, the backup %s.\n", printableKey(strings.Join(names, ",")), logs.Escape(state))
+	}
+	return text
 }
 
 // describeFileErrors returns a line for each error, except that more than maxKeyErrors files with the same key error share a line.

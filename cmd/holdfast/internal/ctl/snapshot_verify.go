@@ -99,7 +99,7 @@ func describeVerifying(l *replay.Lineage, p replay.Progress) string {
 }
 
 func summarizeVerification(v *replay.Verification) verifiedLineage {
-	ranges := v.Usable.Ranges()
+	ranges := v.Ranges()
 	summary := verifiedLineage{
 		Backup:    replay.Summarize(v.Usable.Name, ranges, v.Usable.End(), math.MaxInt),
 		Snapshots: len(v.Usable.Snapshots),
@@ -129,7 +129,7 @@ func describeVerification(v *replay.Verification) string {
 		fmt.Fprintf(&text, "Problem: %s\n", logs.Escape(line))
 	}
 	l := v.Usable
-	ranges := l.Ranges()
+	ranges := v.Ranges()
 	if len(ranges) == 0 {
 		fmt.Fprintf(&text, "No snapshot of lineage %s could be verified.\n", l.Name)
 		return text.String()
