@@ -91,12 +91,14 @@ func (s *Server) Stats() Stats {
 	return stats
 }
 
-// observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as
-// backups, are expected to take long. Watches and uploads continue after the handler has returned, and are not
+// observeLatency records how long a request took to handle, and logs slow key requests. Management requests, such as
+// backups, are expected to take long. Watches and uploads continue after the handler has returned. None of these are
 // recorded. JSON gateway calls are recorded in the gRPC metrics instead.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
-	polled := r.Route != nil && r.Route.Polled
-	if ctx.Hijacked() || r.isCall || polled {
+	if ctx.Hijacked() || r.isCall {
+		return
+	}
+	if r.Route != nil && (r.Route.Polled || r.IsSlow(ctx) || r.Route.requiredPermission(&ctx.Request.Header) == node.Root) {
 		return
 	}
 	method := methodNumber(ctx.Method())

@@ -52,12 +52,13 @@ func API(n *node.Node) *httpd.API {
 	for _, prefix := range prefixes {
 		// Any user may request the status, even before the node has joined a cluster.
 		statusRoute := httpd.Route{
-			Path:  prefix + "/status",
-			Read:  node.AnyUser,
-			Write: node.AnyUser,
-			Local: httpd.AllStates,
-			Serve: serveNodeStatus,
-			Error: sendError,
+			Path:   prefix + "/status",
+			Read:   node.AnyUser,
+			Write:  node.AnyUser,
+			Local:  httpd.AllStates,
+			Serve:  serveNodeStatus,
+			Polled: true, // by "status --wait", for which it waits for the slowest member
+			Error:  sendError,
 		}
 		// All other paths manage secrets and backups, which requires the root role.
 		adminRoute := httpd.Route{

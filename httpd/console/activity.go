@@ -2,10 +2,12 @@ package console
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
 	"holdfast/httpd"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -68,7 +70,7 @@ func (a *Activity) add(before, after *counters) {
 	s := sample{
 		Time:     after.time.Unix(),
 		Requests: float32(requests.total() / elapsed.Seconds()),
-		Writes:   float32(float64(max(after.writes-before.writes, 0)) / elapsed.Seconds()),
+		Writes:   float32(float64(after.writes-before.writes) / elapsed.Seconds()),
 		Watches:  after.watches,
 		Latency:  requests.quantiles(),
 		Fsync:    after.fsyncs.since(before.fsyncs).quantiles(),
@@ -99,26 +101,32 @@ func (h *handler) serveActivity(ctx *fasthttp.RequestCtx, _ *httpd.Request) {
 // counters is a reading of a member's metrics. All but watches are cumulative.
 type counters struct {
 	time             time.Time
-	writes           int64 // changes to v2 and v3 keys in the whole cluster
+	writes           uint64 // operations that changed v2 or v3 keys in the whole cluster
 	watches          uint64
 	requests, fsyncs histogram
 }
 
-// readCounters merges the latencies of all HTTP and gRPC methods into one histogram.
+// readCounters merges the latencies of the HTTP and gRPC methods into one histogram. It omits the management methods,
+// which would hide the latency that applications see.
 func readCounters(m *node.Member, server *httpd.Server) counters {
 	metrics := m.Metrics()
 	stats := server.Stats()
 	c := counters{
 		time:    time.Now(),
-		writes:  int64(metrics.Store.Index) + metrics.Store.Revision,
+		writes:  metrics.Operations.V3.Puts + metrics.Operations.V3.Deletes, // unlike the revision, these do not jump at a restore
 		watches: metrics.Watchers + metrics.V3Watches.Now,
+	}
+	for _, count := range metrics.Operations.V2[tree.ActionSet:] {
+		c.writes += count
 	}
 	c.fsyncs.add(metrics.SyncTime)
 	for _, latency := range stats.Latency {
 		c.requests.add(latency)
 	}
 	for _, method := range stats.GRPC.Methods {
-		c.requests.add(method.Succeeded.Plus(method.Failed))
+		if !strings.HasPrefix(method.Name, "/etcdserverpb.Maintenance/") && !strings.HasPrefix(method.Name, "/etcdserverpb.Cluster/") {
+			c.requests.add(method.Succeeded.Plus(method.Failed))
+		}
 	}
 	return c
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -77,6 +78,9 @@ type store struct {
 	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
 	// RecoverableUntil is the time of the last point that the continuous backup can recover, according to the leader.
 	RecoverableUntil time.Time `json:"recoverable_until,omitzero"`
+	// BackupEndUnknown is set if there is a continuous backup, but no leader reports its end. LastSnapshot is then omitted,
+	// because it would pass for that end.
+	BackupEndUnknown bool `json:"backup_end_unknown,omitempty"`
 }
 
 func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
@@ -98,13 +102,11 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		for _, memberHealth := range report.Members {
 			response.Members = append(response.Members, describeMember(memberHealth, table))
 		}
+		slices.SortStableFunc(response.Members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
 		metrics := self.Metrics()
 		stats := h.node.Stats()
 		response.Started = metrics.Started
-		response.Store = describeStore(&metrics, &stats)
-		if b := report.Backup; b != nil && len(b.Ranges) > 0 {
-			response.Store.RecoverableUntil = b.Ranges[len(b.Ranges)-1].Last.Time
-		}
+		response.Store = describeStore(&metrics, &stats, report.Backup)
 	}
 	response.Time = time.Now()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, response)
@@ -172,10 +174,11 @@ func describeMember(reported health.Member, table []kernel.Member) member {
 	return described
 }
 
-// describeStore converts the metrics of the member and its node to the store section of the overview.
-func describeStore(metrics *node.Metrics, stats *node.Stats) *store {
+// describeStore converts the metrics of the member and its node to the store section of the overview. backup is the leader's
+// report, or nil.
+func describeStore(metrics *node.Metrics, stats *node.Stats, backup *health.Backup) *store {
 	storeMetrics := &metrics.Store
-	return &store{
+	described := &store{
 		Size:         storeMetrics.Usage.Size,
 		Quota:        storeMetrics.Usage.Quota,
 		V2Keys:       storeMetrics.Nodes,
@@ -186,6 +189,14 @@ func describeStore(metrics *node.Metrics, stats *node.Stats) *store {
 		LastBackup:   stats.LastBackup,
 		LastSnapshot: stats.LastSnapshot,
 	}
+	switch {
+	case backup != nil && len(backup.Ranges) > 0:
+		described.RecoverableUntil = backup.Ranges[len(backup.Ranges)-1].Last.Time
+	case stats.LogInterval > 0 && !stats.LastSnapshot.IsZero():
+		described.BackupEndUnknown = true
+		described.LastSnapshot = time.Time{}
+	}
+	return described
 }
 
 // nodeListTTL is how long a nodeList is cached, because computing it may query every member.

@@ -75,7 +75,7 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 	{
-		name: "holdfast_http_request_seconds", help: "Request latency on the client port, excluding watches.",
+		name: "holdfast_http_request_seconds", help: "Request latency on the client port, excluding watches and management.",
 		labels: []string{"method"}, unit: perNanosecond,
 		histogram: func(s *scrape, emit func(node.Histogram, ...string)) {
 			for m, method := range httpd.Methods {

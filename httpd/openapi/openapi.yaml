@@ -1055,7 +1055,21 @@ paths:
                       retain: {type: integer, description: The number of snapshots to keep. 0 keeps all.}
                   snapshots: {type: array, items: {$ref: "#/components/schemas/SavedSnapshot"}}
                   lineages: {type: array, items: {$ref: "#/components/schemas/Recoverable"}}
+                  members:
+                    type: array
+                    description: The members that have listed their location, sorted by name.
+                    items:
+                      type: object
+                      required: [name, encrypted]
+                      properties:
+                        name: {type: string}
+                        encrypted: {type: boolean, description: Whether the member encrypts the files that it writes.}
+                        keys:
+                          type: array
+                          description: The first eight digits of the SHA-256 hash of each line with a key. The first key encrypts.
+                          items: {type: string}
                   warnings: {type: array, description: The members whose snapshots are missing., items: {type: string}}
+                  failed: {type: boolean, description: "Set if the lists show nothing about the backup, not even that it is empty."}
         default: {$ref: "#/components/responses/V2Error"}
     post:
       operationId: takeSnapshot
@@ -1076,7 +1090,7 @@ paths:
           description: The member has no snapshot location.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
-        "412":
+        "424":
           description: The member's key does not match the backup, or the backup has stopped.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
@@ -2118,6 +2132,7 @@ components:
             properties:
               first: {$ref: "#/components/schemas/BackupPoint"}
               last: {$ref: "#/components/schemas/BackupPoint"}
+              awaits_log: {type: boolean, description: "Set if the entries up to the next range are not uploaded yet, which is no gap."}
         gaps:
           type: array
           description: The recoverable points around each gap between those ranges, or between the last one and the end of the files.
@@ -2323,8 +2338,9 @@ components:
             index: {type: string, description: The v2 store index in decimal.}
             revision: {type: string, description: The v3 revision in decimal.}
             last_backup: {type: string, format: date-time}
-            last_snapshot: {type: string, format: date-time}
+            last_snapshot: {type: string, format: date-time, description: Absent if backup_end_unknown is set.}
             recoverable_until: {type: string, format: date-time, description: The last point that the continuous backup can recover.}
+            backup_end_unknown: {type: boolean, description: "Set if there is a continuous backup, but no leader reports its end."}
     CallerPermissions:
       type: array
       items:
@@ -2355,7 +2371,7 @@ components:
       type: object
       properties:
         time: {type: integer, format: int64, description: The end of the interval in Unix seconds.}
-        requests: {type: number, description: Requests to this member per second.}
+        requests: {type: number, description: "Requests to this member per second, except status and management requests."}
         writes: {type: number, description: Writes in the whole cluster per second.}
         watches: {type: integer, description: The number of open watches.}
         latency_ms: {$ref: "#/components/schemas/Quantiles"}

@@ -112,7 +112,7 @@ interface SavedLineage {
   lineage: string;
   location: string;
   members?: string[];
-  ranges: { first: Point; last: Point }[];
+  ranges: { first: Point; last: Point; awaits_log?: boolean }[];
   omitted_ranges?: number;
   end: Point;
 }
@@ -122,7 +122,35 @@ interface SavedSnapshots {
   schedule?: { location: string; interval_ms: number; log_interval_ms: number; retain: number };
   lineages: SavedLineage[];
   snapshots: SavedSnapshot[];
+  members?: BackupMember[];
   warnings?: string[];
+  failed?: boolean;
+}
+
+interface BackupMember {
+  name: string;
+  encrypted: boolean;
+  keys?: string[];
+}
+
+function describeKeys({ encrypted, keys = [] }: BackupMember) {
+  const [first, ...others] = keys;
+  if (!first) return encrypted ? "encrypted, but the key is unknown" : "not encrypted";
+  return `encrypted with key ${first}${others.length > 0 ? ` (other keys: ${others.join(", ")})` : ""}`;
+}
+
+/** Shows a line for each group of members that have the same keys. */
+function Encryption({ members }: { members: BackupMember[] }) {
+  const namesWith = (state: string) => members.flatMap((member) => (describeKeys(member) === state ? member.name : []));
+  return (
+    <>
+      {[...new Set(members.map(describeKeys))].map((state) => (
+        <p>
+          On {namesWith(state).join(", ")}, the backup is <strong>{state}</strong>.
+        </p>
+      ))}
+    </>
+  );
 }
 
 const recentSnapshots = 5;
@@ -133,10 +161,10 @@ function Recoverable({ saved, isCurrent, showsAll }: { saved: SavedLineage; isCu
   const ranges = saved.ranges.slice(showsAll ? 0 : -recentSnapshots);
   const omitted = (saved.omitted_ranges ?? 0) + saved.ranges.length - ranges.length;
   const describe = ({ time, revision }: Point) => `${formatTime(time)} (revision ${revision})`;
-  const rows = ranges.flatMap(({ first, last }, i) => {
+  const rows = ranges.flatMap(({ first, last, awaits_log }, i) => {
     const next = ranges[i + 1]?.first ?? end;
     const range = { key: first.index, cells: [<Badge tone="good">Recoverable</Badge>, describe(first), describe(last)] };
-    const gap = { key: `after ${last.index}`, cells: [<Badge tone="neutral">Gap</Badge>, describe(last), describe(next)] };
+    const gap = { key: `after ${last.index}`, cells: [<Badge tone="neutral">{awaits_log ? "Not uploaded" : "Gap"}</Badge>, describe(last), describe(next)] };
     return next.index === last.index ? [range] : [range, gap];
   });
   const newest = ranges.at(-1)?.last;
@@ -211,7 +239,9 @@ function ScheduledSnapshots() {
           To save snapshots on a schedule, start the members with <code>--snapshot-location</code>.
         </p>
       )}
+      <Encryption members={data?.members ?? []} />
       <Failure error={take.error ?? error} />
+      {data?.failed && <Notice tone="bad">The backup cannot be listed, so its contents are unknown.</Notice>}
       <Warnings warnings={warnings} />
       {!data && !error && <p class="muted">Listing the backup…</p>}
       {lineages.length > 0 && (
@@ -363,6 +393,8 @@ function TableBackups() {
   const [fields, bind] = useFields({ location: "" });
   const [location, setLocation] = useState("");
   const [creating, setCreating] = useState(false);
+  const [opened, setOpened] = useState(false);
+  const { store } = useOverview();
   const backup = useJob<BackupJob>("/api/v1/backup", creating);
   const restore = useJob<RestoreJob>("/api/v1/restore", false);
   // Start with the location that was used last.
@@ -396,8 +428,17 @@ function TableBackups() {
       Create backup
     </DialogButton>
   );
+  // Most clusters have only the continuous backup.
+  const isUnused = !opened && !store?.last_backup && !backup?.status && !restore;
+  const actions = (
+    <>
+      {isUnused && <button onClick={() => setOpened(true)}>Find backups</button>}
+      {button}
+    </>
+  );
+  if (isUnused) return <Card title="Table backups" actions={actions} children={null} />;
   return (
-    <Card title="Table backups" actions={button}>
+    <Card title="Table backups" actions={actions}>
       <p class="muted">
         A table holds the v2 and v3 keys under a top-level name, and _root holds all other keys. Table backups do not include users or secrets.
       </p>

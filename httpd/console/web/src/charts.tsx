@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { request } from "./api";
 import { Choice } from "./controls";
-import { formatClock, formatCompact, formatLatency } from "./format";
+import { formatClock, formatCompact, formatLatency, timeZone } from "./format";
 import { useLoad } from "./hooks";
 import { useOverview } from "./overview";
 import type { ClusterEvent } from "./timeline";
@@ -65,7 +65,10 @@ export function Charts({ outages }: { outages: ClusterEvent[] }) {
     <>
       <div class="section toolbar activity">
         <h2>
-          Activity on {name} {seconds(started!) > from && <span class="muted">Since it started at {formatClock(Date.parse(started!))}</span>}
+          Activity on {name}{" "}
+          <span class="muted">
+            {seconds(started!) > from ? `Since it started at ${formatClock(Date.parse(started!))},` : "Times are"} in {timeZone}
+          </span>
         </h2>
         <div class="legend">
           {view.outages.some(({ kind }) => kind === "unreachable") && <span class="unreachable">Member unreachable</span>}

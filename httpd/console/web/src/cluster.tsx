@@ -54,6 +54,10 @@ const remedies: [cause: RegExp, steps: (match: string[], commands: Commands) => 
   [/certificate .*\("(.*?)"\) expire/, ([, name], { holdfast }) => [["Renew the certificate in the CA's directory.", holdfast("cert", "renew", name)]]],
   [/restore is waiting/, (_, { holdfast }) => [["Start that member, or cancel the restore.", holdfast("backup", "restore", "--cancel")]]],
   [/restore is in progress|has not caught up/, (_, { holdfast }) => [["Wait until it finishes.", holdfast("status", "--wait")]]],
+  [
+    /cannot continue the backup/,
+    (_, { holdfast }) => [["Compare the members' keys and credentials for the backup. See docs/guides/backup.md.", holdfast("snapshot", "list")]],
+  ],
   [/snapshot/, (_, { holdfast }) => [["Fix the snapshot location, and save a snapshot in the meantime.", holdfast("snapshot", "save", "store.snap")]]],
   [/./, () => [["Read the member's log, and see docs/guides/troubleshooting.md.", "journalctl -u holdfast -e"]]],
 ];
@@ -148,9 +152,15 @@ function Figures({ nodes }: { nodes?: Node[] }) {
         <a href="#/keys/v2">{formatCount(store.v2_keys)} in v2</a> · <a href="#/keys/v3">{formatCount(store.v3_keys)} in v3</a> ·{" "}
         {plural(store.leases, "lease")}
       </Figure>
-      <Figure label="Last backup" value={lastBackup ? <Time at={lastBackup} /> : "None"}>
-        {kind ?? (caller.root ? <a href="#/operations/backups">Create a backup</a> : "No backup has been recorded")}
-      </Figure>
+      {store.backup_end_unknown ? (
+        <Figure label="Last backup" value="Unknown">
+          No leader reports the end of the backup. {caller.root && <a href="#/operations/backups">List its files</a>}
+        </Figure>
+      ) : (
+        <Figure label="Last backup" value={lastBackup ? <Time at={lastBackup} /> : "None"}>
+          {kind ?? (caller.root ? <a href="#/operations/backups">Create a backup</a> : "No backup has been recorded")}
+        </Figure>
+      )}
       <CertificateExpiry nodes={nodes} />
     </div>
   );

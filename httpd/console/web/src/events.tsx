@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { display } from "./bytes";
 import { Badge, Command, Empty, Failure, Notice, Table, useCommands } from "./controls";
-import { formatClock, formatCount } from "./format";
+import { formatZonedClock, formatCount } from "./format";
 import { type Change, linkTo, type Space, type Target } from "./spaces";
 
 const maxShown = 100;
@@ -62,7 +62,7 @@ export function EventStream({ space, target }: { space: Space; target: Target })
   const rows = events.map(({ id, time, revision, action, key, value }) => ({
     key: String(id),
     cells: [
-      formatClock(time),
+      formatZonedClock(time),
       revision,
       <Badge tone={/delete|expire/i.test(action) ? "bad" : "good"}>{action}</Badge>,
       key.length < maxKeyBytes ? <a href={linkTo(space, { key, prefix: false })}>{display(key)}</a> : `${display(key.slice(0, previewBytes))}…`,

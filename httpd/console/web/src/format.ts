@@ -57,11 +57,14 @@ export function formatRelative(time: string, now: string): string {
   return unit && length ? new Intl.RelativeTimeFormat("en-US").format(Math.trunc(s / length), unit) : "just now";
 }
 
-export const formatTime = (time: string | number) => new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+export const formatTime = (time: string | number) => new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
 
 export const timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 
+/** Formats the time of day, for a list whose heading has the time zone. */
 export const formatClock = (time: number) => new Date(time).toLocaleTimeString("en-GB");
+
+export const formatZonedClock = (time: number) => new Date(time).toLocaleTimeString("en-GB", { timeZoneName: "short" });
 
 /** Turns one of the server's messages into a sentence. */
 export const sentence = (message: string) => message.replace(/^(?!v\d)./, (c) => c.toUpperCase()) + (/[.?]$/.test(message) ? "" : ".");

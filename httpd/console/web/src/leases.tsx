@@ -4,7 +4,7 @@ import { callV3, request } from "./api";
 import { type Author, AuthorName } from "./author";
 import { type Bytes, display, encode, query } from "./bytes";
 import { Badge, Card, Dialog, DialogButton, type DialogProps, Empty, Failure, Notice, Table, Time, useCommands } from "./controls";
-import { formatClock, formatCount, formatDuration, formatTime, plural } from "./format";
+import { formatZonedClock, formatCount, formatDuration, formatTime, plural } from "./format";
 import { type Route, useLoad } from "./hooks";
 import { clockSkewOf, useOverview } from "./overview";
 
@@ -198,7 +198,7 @@ function Elapsed({ since, earliest }: { since?: string; earliest?: string }) {
   return (
     <time dateTime={start} title={`Since ${formatTime(start)}`}>
       {!since && "Up to "}
-      {formatDuration(Date.parse(overview.time) - Date.parse(start))} {since && <small>since {formatClock(Date.parse(since))}</small>}
+      {formatDuration(Date.parse(overview.time) - Date.parse(start))} {since && <small>since {formatZonedClock(Date.parse(since))}</small>}
     </time>
   );
 }

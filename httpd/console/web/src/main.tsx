@@ -5,7 +5,7 @@ import { APIError, callV3, request, setToken } from "./api";
 import { ClientsPage } from "./clients";
 import { ClusterPage, healthTones } from "./cluster";
 import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields, Warnings } from "./controls";
-import { formatClock, sentence } from "./format";
+import { formatZonedClock, sentence } from "./format";
 import { HistoryPage } from "./history";
 import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
@@ -46,17 +46,19 @@ function Console({ onLogout }: { onLogout: () => void }) {
           </nav>
           <div class="session">
             <span class="muted node">
-              <span>{error ? `Last seen at ${formatClock(Date.parse(overview.time))}:` : "Connected to"}</span> {overview.name}
+              <span>{error ? `Last seen at ${formatZonedClock(Date.parse(overview.time))}:` : "Connected to"}</span> {overview.name}
             </span>
             {error ? (
               <Badge tone="bad">Disconnected</Badge>
             ) : (
               <Badge tone={healthTones[overview.health]}>{overview.store ? sentence(overview.health).slice(0, -1) : "Not joined"}</Badge>
             )}
-            {overview.caller.auth_enabled && (
+            {overview.caller.auth_enabled ? (
               <button class="quiet" onClick={onLogout}>
                 Log out {overview.caller.name}
               </button>
+            ) : (
+              overview.store && <Badge tone="warning">Authentication is off</Badge>
             )}
           </div>
         </header>

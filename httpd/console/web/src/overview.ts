@@ -54,6 +54,7 @@ export interface Store {
   last_backup?: string;
   last_snapshot?: string;
   recoverable_until?: string;
+  backup_end_unknown?: boolean;
 }
 
 /** Removes the claims that an outdated overview cannot support. */

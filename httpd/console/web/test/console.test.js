@@ -86,6 +86,7 @@ test("a browser is sent to the cluster page", async () => {
   await see("The cluster is healthy");
   await page.getByRole("row", { name: new RegExp(`^${await leader()} .* Leader Up`) }).waitFor();
   await see("became the leader in term");
+  await see("Authentication is off");
   await checkAccessibility();
 });
 
@@ -410,6 +411,8 @@ test("a snapshot is taken and listed", async () => {
   await button("Take snapshot now").click();
   await see(`-r${header.revision}-`, page.getByRole("row"));
   await see("stores the log there every");
+  await see("the backup is not encrypted");
+  await button("Find backups").waitFor();
   await see(`(revision ${header.revision})`, page.getByRole("row").filter({ hasText: "Recoverable" }));
   await see(new RegExp(`snapshot save --from /.* --at ${header.revision} `));
   await checkAccessibility();
@@ -628,6 +631,7 @@ test("a lost quorum and a lost connection say what to do", async () => {
   process.kill(members.find((m) => m !== served && states.some((s) => s.name === m.name && s.state !== "failed")).pid, "SIGKILL");
   await see("The cluster has no leader");
   await see("holdfast recover");
+  await see("No leader reports the end of the backup");
   await see("This member has had no leader for");
   process.kill(served.pid, "SIGKILL");
   await see(`Lost the connection to ${served.name}.`);

@@ -1,0 +1,9 @@
+package console
+
+import (
+	"testing"
+
+	"holdfast/internal/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }
