@@ -237,17 +237,24 @@ func (d *splitDrill) copyAtReusedIP() {
 }
 
 // clonedBackup starts a clone with the snapshot location of its original, which has saved later writes. The clone must leave
-// that location alone, even after it has overtaken the original.
+// that location alone, even after it has overtaken the original. After a single write, its start alone suffices for that.
 func (d *splitDrill) clonedBackup() {
 	const lead = 40 // more entries than the starts of the clone add
 	original := d.newHost(1)
 	original.location = "/" // on the simulated disk, an os.Root can open itself only here
+	isQuiet := d.sometimes()
+	original.keepsLog = isQuiet
 	d.start(original)
 	d.createKey(original)
 	clone := d.copyOf(original)
 	d.start(original)
-	d.writeEntries(original, lead)
-	d.expectSnapshot(original, nil)
+	if isQuiet {
+		d.writeEntries(original, 1)
+		d.awaitUpload(original)
+	} else {
+		d.writeEntries(original, lead)
+		d.expectSnapshot(original, nil)
+	}
 	d.stop(original)
 
 	d.start(clone)

@@ -42,6 +42,8 @@ type host struct {
 	listens    []string
 	// location is --snapshot-location, or "".
 	location string
+	// keepsLog is set if entries are neither compacted nor pruned from the location.
+	keepsLog bool
 	// unconfigured replaces all flags with the defaults, with which other hosts cannot reach the node.
 	unconfigured bool
 	// mayStop is set if the node may be superseded. The drill fails whenever any other node exits.
@@ -86,6 +88,10 @@ func (d *splitDrill) configure(h *host, cfg *node.Config) {
 			Retain:      1,
 			Log:         cfg.Log.Module("schedule"),
 		}
+	}
+	if h.keepsLog {
+		cfg.Replica.TrailingBytes = 0 // the default, which no drill reaches
+		cfg.Schedule.Retain = 0
 	}
 	switch {
 	case h.unconfigured:
@@ -212,6 +218,7 @@ func (d *splitDrill) copyOf(original *host) *host {
 	clone.name = oneOf(d.r, clone.name, original.name)
 	clone.key = original.key
 	clone.location = original.location
+	clone.keepsLog = original.keepsLog
 	d.stop(original)
 	d.step("copy "+original.dir, func() { copyMember(original.dir, clone.dir) })
 	return clone
@@ -327,6 +334,20 @@ func (d *splitDrill) writeEntries(h *host, count int) {
 		for range count {
 			await(description, h.serves)
 		}
+	})
+}
+
+// awaitUpload waits until a leader's backup has all its entries, and ends with a log file.
+func (d *splitDrill) awaitUpload(h *host) {
+	d.awaitStep("wait for the log upload of "+h.dir, func() bool {
+		n := h.server.awaitReady()
+		applied := n.Member().Status().Applied
+		b := n.Health().Backup
+		if b == nil || len(b.Ranges) == 0 {
+			return false
+		}
+		last := b.Ranges[len(b.Ranges)-1]
+		return last.Last.Index >= max(applied, last.First.Index+1)
 	})
 }
 
