@@ -54,7 +54,7 @@ var docPages = []docPage{
 	{path: "docs/reference/etcd-v2.md", setup: defaultAddresses},
 	{path: "docs/reference/http-api.md", setup: runningNode},
 	{path: "docs/guides/kubernetes.md", setup: runningNode + "holdfast cert init >&2"},
-	{path: "docs/getting-started/from-etcd.md", setup: defaultAddresses},
+	{path: "docs/getting-started/from-etcd.md", setup: defaultAddresses + "export ETCDCTL_ENDPOINTS=$HOLDFAST_ENDPOINTS"},
 	{path: "docs/getting-started/quick-start.md"},
 	{path: "docs/getting-started/tutorial.md", setup: defaultAddresses},
 	{path: "docs/guides/security.md", setup: defaultAddresses + agentAndPasswords, replace: []string{"/var/lib/holdfast", "holdfast.data"}},

@@ -14,14 +14,22 @@ import (
 
 // newClient returns a client configured by the global flags.
 func newClient(cmd *cli.Command) (*client.Client, error) {
-	if _, err := cmdline.CheckEnvironment(cmd, cmd.Root().Flags); err != nil {
-		return nil, err
-	}
 	endpoints := cmd.StringSlice("endpoints")
 	// A variable that is set but empty does not select the default. client.New reports it as an error.
 	_, hasVariable := os.LookupEnv(cmdline.EnvName("endpoints"))
 	if len(endpoints) == 0 && !hasVariable {
+		if err := cmdline.CheckDefaultEndpoint(cmd); err != nil {
+			return nil, err
+		}
 		endpoints = []string{cmdline.DefaultEndpoint}
+	}
+	return newClientFor(cmd, endpoints)
+}
+
+// newClientFor is like newClient, but ignores --endpoints.
+func newClientFor(cmd *cli.Command, endpoints []string) (*client.Client, error) {
+	if _, err := cmdline.CheckEnvironment(cmd, cmd.Root().Flags); err != nil {
+		return nil, err
 	}
 	c, err := client.New(endpoints, cmd.Duration("timeout"))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 func readyCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ready", Category: cmdline.CategoryCluster, Action: withClient(ready),
+		Name: "ready", Category: cmdline.CategoryCluster, Action: ready,
 		Usage: "check that one node can serve reads and writes", ArgsUsage: "[URL]",
 		Description: "Requests /readyz from the node's operations port at URL (default: " + daemoncmd.DefaultOpsURL +
 			"),\n" +
@@ -26,7 +26,7 @@ func readyCommand() *cli.Command {
 }
 
 // ready implements "holdfast ready", which queries the readiness endpoint of one node.
-func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+func ready(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
@@ -34,6 +34,12 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return program.Usage(cmd, "%v", err)
 	}
+	c, err := newClientFor(cmd, []string{url})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	c.Authorize("") // the operations port needs no credentials, and may lack TLS
 	response, err := c.GetFrom(ctx, url, "/readyz")
 	if err == nil {
 		return write(cmd.Root().Writer, response.Body)
