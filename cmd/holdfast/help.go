@@ -41,9 +41,10 @@ func helpCommand() *cli.Command {
 				}
 			}
 			target := cmd.Root()
-			for _, name := range cmd.Args().Slice() {
+			for i, name := range cmd.Args().Slice() {
 				next := target.Command(name)
 				if next == nil {
+					cmdline.Of(cmd).Undefined = strings.Join(cmd.Args().Slice()[:i+1], " ") // may be one of etcdctl's commands
 					return program.UnknownCommand(cmd, target, name)
 				}
 				target = next

@@ -28,6 +28,7 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 			cmd.Hidden = false
 			cmd.Category = cmdline.CategoryLocal
 			cmd.Usage = "print a completion script for bash, zsh, fish or pwsh"
+			cmd.Command("pwsh").Aliases = []string{"powershell"} // as in etcdctl
 		},
 		Commands: slices.Concat([]*cli.Command{daemoncmd.Command()}, ctl.Commands(), []*cli.Command{helpCommand()}),
 	}

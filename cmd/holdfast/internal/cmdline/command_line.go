@@ -29,8 +29,12 @@ type Line struct {
 	ForAgent bool
 	// AsEtcd is set if the program was started under the name etcd. The command then defaults to the agent.
 	AsEtcd bool
-	// Undefined is the first command or flag that is not defined, if any. A flag has one leading dash.
+	// Undefined is the first command or flag that is not defined, if any. A flag includes its dashes.
 	Undefined string
+	// intended is the path of the command to which an undefined flag belongs. The flag may precede that command.
+	intended []string
+	// maybeValue is set if an undefined flag is in the position of the VALUE operand.
+	maybeValue bool
 	// valueless is the first flag whose value a script has left out, if any.
 	valueless string
 }
@@ -162,24 +166,46 @@ func (s *scanner) scanFlag(arg string) (valid bool) {
 		return s.scanKnownFlag(known[i], value, hasValue, known)
 	}
 
-	s.line.Undefined = cmp.Or(s.line.Undefined, "-"+name)
+	flag := etcdctlFlag(arg, name)
+	path := s.intendedPath()
+	isEtcdctlFlag := etcdctlFlagAdvice(s.app, path, flag) != ""
 	expectsValue := strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(s.operands) == 1
+	if s.line.Undefined == "" {
+		s.line.Undefined = flag
+		s.line.intended = path
+		s.line.maybeValue = expectsValue && len(s.rest) == 0
+	}
 	switch {
 	case len(cmd.Commands) > 0:
-		s.line.ForAgent = cmd == s.app && slices.Contains(slices.Concat(SharedWithEtcd, EtcdOnlyFlags()), name)
+		forClient := isEtcdctlFlag && len(path) > 0 && path[0] != AgentCommand // both programs have --debug, for example
+		s.line.ForAgent = cmd == s.app && !forClient && slices.Contains(slices.Concat(SharedWithEtcd, EtcdOnlyFlags()), name)
 		return false
 	case cmd.Name == AgentCommand: // may be one of etcd's flags
 		if !hasValue {
 			value = s.unknownFlagValue()
 		}
 		s.line.recordUnknown(name, value)
-	case expectsValue && program.Nearest(name, program.FlagNames(known)) == "": // not a misspelled flag
+	case expectsValue && !isEtcdctlFlag && program.Nearest(name, program.FlagNames(known)) == "": // not a misspelled flag
 		s.operands = append(s.operands, arg)
 		s.guessedValue = true
 	default: // the library reports the unknown flag
 		s.flags = append(s.flags, arg)
 	}
 	return true
+}
+
+// intendedPath returns the path of the current command, followed by the subcommands in the remaining arguments. It is a
+// guess, because it cannot tell a subcommand from the value of a flag.
+func (s *scanner) intendedPath() []string {
+	path := slices.Clone(s.line.path)
+	cmd := s.line.Command
+	for _, arg := range s.rest {
+		if sub := cmd.Command(arg); sub != nil {
+			cmd = sub
+			path = append(path, arg)
+		}
+	}
+	return path
 }
 
 // scanKnownFlag records a defined flag. If the flag needs a value and had none after "=", it consumes the next argument.

@@ -14,7 +14,8 @@ import (
 
 // Defaults of the global flags.
 const (
-	DefaultEndpoint = "http://127.0.0.1:2379"
+	DefaultAddress  = "127.0.0.1:2379"
+	DefaultEndpoint = "http://" + DefaultAddress
 	DefaultTimeout  = 5 * time.Second
 )
 
@@ -59,7 +60,7 @@ func GlobalFlags() []cli.Flag {
 			},
 		},
 		&durationFlag{
-			Name: "timeout", Config: durationIn(time.Second),
+			Name: "timeout", Aliases: []string{"command-timeout"}, Config: durationIn(time.Second),
 			Usage:   "maximum `DURATION` of a request",
 			Value:   DefaultTimeout,
 			Sources: cli.EnvVars("HOLDFAST_TIMEOUT"),
@@ -95,15 +96,21 @@ func GlobalFlags() []cli.Flag {
 	}, slices.Concat(ClientTLSFlags(), credentialFlags())...)
 }
 
-// ClientTLSFlags returns the TLS flags of client commands, which are named as in etcdctl.
+// ClientTLSFlags returns the TLS flags of client commands, with the names of etcdctl's v2 and v3 commands.
 func ClientTLSFlags() []cli.Flag {
-	file := func(name, usage string) cli.Flag {
-		return &cli.StringFlag{Name: name, Usage: usage, Sources: cli.EnvVars(EnvName(name)), TakesFile: true}
+	file := func(name, alias, usage string) cli.Flag {
+		return &cli.StringFlag{
+			Name:      name,
+			Aliases:   []string{alias},
+			Usage:     usage,
+			Sources:   cli.EnvVars(EnvName(name)),
+			TakesFile: true,
+		}
 	}
 	return []cli.Flag{
-		file("cert-file", "PEM client certificate `FILE`"),
-		file("key-file", "PEM private key `FILE` for --cert-file"),
-		file("ca-file", "PEM `FILE` of trusted CAs (default: the system's CAs)"),
+		file("cert-file", "cert", "PEM client certificate `FILE`"),
+		file("key-file", "key", "PEM private key `FILE` for --cert-file"),
+		file("ca-file", "cacert", "PEM `FILE` of trusted CAs (default: the system's CAs)"),
 	}
 }
 

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"slices"
+	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
@@ -19,6 +20,22 @@ func tlsFiles(cmd *cli.Command) certs.Options {
 		KeyFile:  cmd.String("key-file"),
 		CAFile:   cmd.String("ca-file"),
 	}
+}
+
+// withImpliedTLS adds https:// to the endpoints without a scheme if the command line has a TLS flag, as etcdctl does. The
+// variables of those flags do not count, because they may be intended for another cluster.
+func withImpliedTLS(cmd *cli.Command, endpoints []string) []string {
+	hasFlag := slices.ContainsFunc(cmdline.ClientTLSFlags(), func(f cli.Flag) bool { return cmdline.HasFlag(cmd, f.Names()[0]) })
+	if !hasFlag {
+		return endpoints
+	}
+	endpoints = slices.Clone(endpoints)
+	for i, endpoint := range endpoints {
+		if !strings.Contains(endpoint, "://") {
+			endpoints[i] = "https://" + endpoint
+		}
+	}
+	return endpoints
 }
 
 // useTLS configures c with the certificates specified by the global flags.

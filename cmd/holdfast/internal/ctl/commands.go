@@ -115,36 +115,6 @@ func rejectEmpty(cmd *cli.Command, name string) error {
 	return nil
 }
 
-const (
-	useEtcdctl  = "use etcdctl, which works with Holdfast"
-	proxyAdvice = `run a client agent with "holdfast agent --client --retry-join HOST", or use etcd's own program for this command`
-	useOutput   = "use --json, or select a format with -o"
-)
-
-// etcdctlAdvice describes what replaces the commands and flags of etcd and etcdctl that Holdfast does not define.
-var etcdctlAdvice = map[string]string{
-	"alarm":       `"holdfast status" reports problems, and "holdfast quota" manages the size limit`,
-	"check":       useEtcdctl,
-	"compaction":  useEtcdctl,
-	"defrag":      `the store needs no defragmentation, and "holdfast du" shows its size`,
-	"elect":       `run a command on one machine at a time with "holdfast lock", or ` + useEtcdctl,
-	"endpoint":    `"holdfast status" shows the health of the members, and "holdfast du" shows the size of the store`,
-	"locks":       `"holdfast lock --status" lists the locks and their holders`,
-	"make-mirror": `copy keys once with "holdfast import", or ` + useEtcdctl,
-	"move-leader": `use "holdfast member transfer-leader"`,
-	"txn":         `write one key conditionally with "holdfast put --swap-with-value", or ` + useEtcdctl,
-
-	"lease grant":      `"holdfast put --ttl" creates a lease for a key; otherwise, ` + useEtcdctl,
-	"lease keep-alive": useEtcdctl,
-	"lease timetolive": `use "holdfast lease show"`,
-
-	"gateway":    proxyAdvice,
-	"grpc-proxy": proxyAdvice,
-
-	"-w":         useOutput,
-	"-write-out": useOutput,
-}
-
 // Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.
 func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
@@ -175,8 +145,8 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	if failure == nil {
 		return program.ExitSuccess
 	}
-	if advice := etcdctlAdvice[line.Undefined]; advice != "" && failure.Code == program.ExitUsage {
-		failure.Text = app.Name + " " + program.Usage(line.Command, "%q is not supported; %s", line.Undefined, advice).Error()
+	if err := line.ExplainUndefined(); err != nil && failure.Code == program.ExitUsage {
+		failure.Text = app.Name + " " + err.Error()
 	}
 	if line.ForAgent {
 		failure.Text += `; to start a node, run "holdfast agent" with these flags`

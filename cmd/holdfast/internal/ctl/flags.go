@@ -21,9 +21,9 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 		if err := cmdline.CheckDefaultEndpoint(cmd); err != nil {
 			return nil, err
 		}
-		endpoints = []string{cmdline.DefaultEndpoint}
+		endpoints = []string{cmdline.DefaultAddress}
 	}
-	return newClientFor(cmd, endpoints)
+	return newClientFor(cmd, withImpliedTLS(cmd, endpoints))
 }
 
 // newClientFor is like newClient, but ignores --endpoints.

@@ -361,6 +361,9 @@ func deletedRange(cmd *cli.Command) (key, end []byte, _ error) {
 		key, end = client.PrefixRange("")
 		return key, end, nil
 	}
+	if cmd.NArg() > 1 { // etcdctl accepts RANGE_END here
+		return nil, nil, program.Usage(cmd, "unexpected argument %q; %s", cmd.Args().Get(1), cmdline.DeleteRangeAdvice)
+	}
 	args, err := program.Arguments(cmd, 1, 1, "KEY")
 	if err != nil {
 		return nil, nil, err

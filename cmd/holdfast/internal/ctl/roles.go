@@ -65,7 +65,7 @@ func roleCommand() *cli.Command {
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
 			get,
 			{Name: "list", Usage: "list roles", Action: roleList},
-			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
+			{Name: "remove", Aliases: []string{"delete"}, Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
 			grant,
 			revoke,
 		},

@@ -27,12 +27,13 @@ func userCommand() *cli.Command {
 		Commands: []*cli.Command{
 			{
 				Name: "add", Usage: "add a user", ArgsUsage: "USER", Action: userAdd,
+				Flags: []cli.Flag{impliedFlag("interactive")},
 				Description: "The command prompts for the password, or reads the first line of standard input if it is not\n" +
 					"a terminal. USER:PASSWORD is accepted as in etcdctl, but exposes the password to other users.",
 			},
 			{Name: "get", Usage: "show a user's roles", ArgsUsage: "USER", Action: userGet},
 			{Name: "list", Usage: "list users", Action: userList},
-			{Name: "remove", Usage: "remove a user", ArgsUsage: "USER", Action: userRemove},
+			{Name: "remove", Aliases: []string{"delete"}, Usage: "remove a user", ArgsUsage: "USER", Action: userRemove},
 			{
 				Name: "grant", Aliases: []string{"grant-role"}, Usage: "grant roles to a user",
 				ArgsUsage: "USER [ROLE]", Flags: roles(), Action: userRoles("grant"),
@@ -46,7 +47,7 @@ func userCommand() *cli.Command {
 				Flags: []cli.Flag{&cli.StringFlag{
 					Name: "data-dir", Local: true, TakesFile: true,
 					Usage: "data `DIRECTORY` of a running member, used to reset a lost password (requires write access)",
-				}},
+				}, impliedFlag("interactive")},
 			},
 		},
 	}

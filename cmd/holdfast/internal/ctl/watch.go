@@ -55,8 +55,9 @@ func watchCommand() *cli.Command {
 }
 
 func watchV3(ctx context.Context, cmd *cli.Command) error {
-	if cmd.NArg() > 1 { // etcdctl accepts a command here
-		return program.Usage(cmd, `unexpected argument %q; to run a command for each event, use "holdfast exec-watch"`,
+	if cmd.NArg() > 1 { // etcdctl accepts RANGE_END or a command here
+		return program.Usage(cmd,
+			`unexpected argument %q; to watch several keys, use --prefix; to run a command for each event, use "holdfast exec-watch"`,
 			cmd.Args().Get(1))
 	}
 	args, err := program.Arguments(cmd, 1, 1, "KEY")
@@ -225,6 +226,10 @@ func nameAndCommand(cmd *cli.Command, what string) (name string, command []strin
 		return "", nil, program.Usage(cmd, "COMMAND is missing")
 	}
 	if _, err := exec.LookPath(command[0]); err != nil {
+		if strings.HasPrefix(command[0], "-") { // etcdctl accepts flags here
+			flag, _, _ := strings.Cut(command[0], "=") // the value may be a password
+			return "", nil, program.Usage(cmd, "%s is not a command; flags must precede %s", printableKey(flag), what)
+		}
 		return "", nil, commandError(cmd.Name+" "+printableKey(name), command[0], err,
 			"check that the command exists and is executable")
 	}
