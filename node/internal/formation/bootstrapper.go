@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"holdfast/internal/invariant"
@@ -187,8 +188,12 @@ func (b *Bootstrapper) quorum(s *Survey, expect int) ([]Acceptor, error) {
 	}
 	candidates := map[uint64]Acceptor{}
 	names := map[string]bool{b.cfg.Name: true}
+	var uncounted []string // idle servers without --bootstrap-expect
 	for _, p := range s.Responded {
 		names[p.Name] = true
+		if p.Idle && p.Expect == 0 {
+			uncounted = append(uncounted, p.Name)
+		}
 		if !p.Idle || p.Expect == 0 {
 			continue
 		}
@@ -208,6 +213,11 @@ func (b *Bootstrapper) quorum(s *Survey, expect int) ([]Acceptor, error) {
 		if p.Expect != 0 && !names[p.Name] {
 			unresponsive++
 		}
+	}
+	if len(candidates)+1 < expect && len(uncounted) > 0 {
+		slices.Sort(uncounted) // a message that changes is logged again
+		return nil, fmt.Errorf("found %d of %d servers, because those without --bootstrap-expect do not count: %s; restart them with --bootstrap-expect %[2]d",
+			len(candidates)+1, expect, strings.Join(slices.Compact(uncounted), ", "))
 	}
 	unresponsive = max(unresponsive, s.Down)
 	switch {

@@ -71,3 +71,15 @@ func TestPaxosStateIsSavedBeforeItIsUsed(t *testing.T) {
 	_, ok := b.Identity()
 	require.False(t, ok, "the configuration was chosen without this server")
 }
+
+func TestServersWithoutBootstrapExpectAreNamed(t *testing.T) {
+	b := NewBootstrapper(Config{Name: "a"})
+	agent := Peer{Name: "agent"}
+	c := Peer{Name: "c", Member: 3, Idle: true}
+	_, err := b.quorum(&Survey{Responded: []Peer{c, agent, {Name: "b", Member: 2, Idle: true}, c}}, 3)
+	assert.EqualError(t, err,
+		"found 1 of 3 servers, because those without --bootstrap-expect do not count: b, c; restart them with --bootstrap-expect 3")
+
+	_, err = b.quorum(&Survey{Responded: []Peer{agent}}, 3)
+	assert.ErrorIs(t, err, errTooFew)
+}
