@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/fair"
+	"holdfast/node"
 )
 
 // A client that has used up its share waits, and is rejected only after the request timeout. Its health checks and other
@@ -237,5 +239,40 @@ func TestOnlySustainedWaitingCausesWarning(t *testing.T) {
 		require.Equal(t, []string{shortageWarnings[delayedRequests]}, s.Warnings())
 		time.Sleep(warningTime)
 		require.Empty(t, s.Warnings())
+	})
+}
+
+// A user's scan delays other users, but not root. The scans of root also run one at a time.
+func TestRootHasItsOwnQueueForScans(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := secured(t)
+		f.setAuth("PUT", "users/bob", `{"user":"bob","password":"bob"}`)
+		started := make(chan string, 4)
+		finish := make(chan struct{})
+		f.server.Mount(&API{
+			Deny: f.server.apis[0].Deny,
+			Routes: []Route{{Path: "/scan", Read: node.AnyUser, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
+				if end, ok := r.AwaitScan(ctx); ok {
+					defer end()
+					started <- string(r.Query)
+					<-finish
+				}
+			}}},
+		})
+		var conns []*conn
+		for _, user := range []string{"ann", "bob", "root", "root"} {
+			c := f.dial()
+			c.roundTrip("GET", "/v2/keys/", "", basicAuth(user)) // the first check of a password takes time
+			c.send(request("GET", "/scan?"+user, "", basicAuth(user)))
+			synctest.Wait()
+			conns = append(conns, c)
+		}
+		running := len(started)
+		close(finish)
+		for _, c := range conns {
+			require.Equal(t, 200, c.readHeader("GET").StatusCode)
+		}
+		require.Equal(t, 2, running)
+		require.Equal(t, []string{"ann", "root"}, []string{<-started, <-started})
 	})
 }

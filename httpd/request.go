@@ -224,11 +224,26 @@ func NewQueue() *fair.Queue {
 	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
 }
 
+// SplitQueue is like the result of [NewQueue], but has a separate queue for the root role. A running request cannot be
+// preempted, so a user's slow requests would otherwise keep an administrator from investigating them.
+type SplitQueue struct{ root, others *fair.Queue }
+
+// NewSplitQueue returns an empty SplitQueue.
+func NewSplitQueue() SplitQueue { return SplitQueue{root: NewQueue(), others: NewQueue()} }
+
+// For returns the queue for a request that a member has authorized. Without authentication, all requests share one.
+func (q SplitQueue) For(r *Request) *fair.Queue {
+	if a := r.Member.Access(); a.Enabled && r.server.node.Check(a, r.Caller(), node.Root) == nil {
+		return q.root
+	}
+	return q.others
+}
+
 // AwaitScan is like AwaitTurn, for an authorized request that searches many keys or renders values. The caller must call
-// end at least once. All such requests share one queue, and each is followed by a pause of its own length, so together
-// they use at most half a CPU.
+// end at least once. All such requests share one [SplitQueue], and each is followed by a pause of its own length, so
+// those of the root role use at most half a CPU, and so do all others together.
 func (r *Request) AwaitScan(ctx *fasthttp.RequestCtx) (end func(), ok bool) {
-	scans := r.server.scans
+	scans := r.server.scans.For(r)
 	if !r.AwaitTurn(ctx, scans) {
 		return nil, false
 	}

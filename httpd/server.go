@@ -8,7 +8,6 @@ import (
 	"net"
 	"time"
 
-	"holdfast/internal/fair"
 	"holdfast/internal/logs"
 	"holdfast/node"
 	"holdfast/transport"
@@ -52,7 +51,7 @@ type Server struct {
 	latency               [len(Methods)]node.TimeHistogram
 	checks                checkCounts
 	started               time.Time
-	scans                 *fair.Queue // see Request.AwaitScan
+	scans                 SplitQueue // see Request.AwaitScan
 }
 
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
@@ -60,7 +59,7 @@ func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
 		connections:   newConnections(n, &cfg),
 		browsers:      cfg.Browsers,
-		scans:         NewQueue(),
+		scans:         NewSplitQueue(),
 		started:       time.Now(),
 		disabledPaths: cfg.DisabledPaths,
 		httpOnlyPaths: cfg.HTTPOnlyPaths,

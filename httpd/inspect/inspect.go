@@ -12,7 +12,8 @@ type handler struct {
 	node   *node.Node
 	server *httpd.Server
 	// These requests wait for other members, so they do not use the server's queue for scans.
-	reverts, snapshotLists *fair.Queue
+	reverts       httpd.SplitQueue
+	snapshotLists *fair.Queue
 }
 
 // API returns the routes for a node and its server.
@@ -20,7 +21,7 @@ func API(n *node.Node, server *httpd.Server) *httpd.API {
 	h := &handler{
 		node:          n,
 		server:        server,
-		reverts:       httpd.NewQueue(),
+		reverts:       httpd.NewSplitQueue(),
 		snapshotLists: httpd.NewQueue(),
 	}
 	return &httpd.API{

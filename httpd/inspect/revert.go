@@ -142,11 +142,12 @@ func (h *handler) serveRevert(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	query.isRoot = v3.IsRoot()
 	endTurn := func() {}
-	if ctx.IsPost() { // a plan can be large, so only one is kept in memory
-		if !r.AwaitTurn(ctx, h.reverts) {
+	if ctx.IsPost() { // a plan can be large, so only one for each queue is kept in memory
+		reverts := h.reverts.For(r)
+		if !r.AwaitTurn(ctx, reverts) {
 			return
 		}
-		endTurn = sync.OnceFunc(h.reverts.Release)
+		endTurn = sync.OnceFunc(reverts.Release)
 		defer endTurn()
 	}
 	endScan, ok := r.AwaitScan(ctx)
