@@ -115,6 +115,10 @@ func (data *Import) buildV3(now clustertime.Time) (V3, error) {
 
 	for _, kv := range data.Keys {
 		validateErr := mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value})
+		if errors.Is(validateErr, mvcc.ErrTooLarge) {
+			return V3{}, fmt.Errorf("v3 key %.200q: the key and its value have %d bytes, and the maximum is %d MiB: %w",
+				kv.Key, len(kv.Key)+len(kv.Value), mvcc.MaxRequestBytes>>20, ErrLimit)
+		}
 		addErr := v3.addKey(kv)
 		if err := errors.Join(validateErr, addErr); err != nil {
 			return V3{}, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)

@@ -261,7 +261,7 @@ func (m *etcdImport) copyPrefix(ctx context.Context, prefix string) error {
 	}
 	state, err := copied.Replace(kernel.New())
 	if err != nil {
-		return m.sourceError(err)
+		return commandError("import", m.source, err, "nothing was changed; delete or shrink that data in the source")
 	}
 	m.warn(copied.Warnings)
 	return importKeys(ctx, m.cmd, m.target, m.source, subtree.Export(state.View(), prefix))

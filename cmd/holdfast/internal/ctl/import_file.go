@@ -36,6 +36,9 @@ const sameCommandConfirmed = "the same command with --yes"
 func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	name := cmd.Args().First()
 	state, file, err := readSource(ctx, cmd, name)
+	if errors.Is(err, etcdfile.ErrIncompatible) {
+		return commandError("import", name, err, "nothing was changed; "+etcdfile.IncompatibleAdvice)
+	}
 	if err != nil {
 		return commandError("import", name, stripPath(err), keyAdvice(cmd, err, sourceAdvice))
 	}

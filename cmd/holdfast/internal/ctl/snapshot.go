@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
@@ -173,6 +174,10 @@ func snapshotFileAdvice(cmd *cli.Command, name string, err error) string {
 		return "use another snapshot"
 	case errors.Is(err, kernel.ErrNewerVersion):
 		return adviceNewerBinary
+	case errors.Is(err, etcdfile.ErrIncompatible):
+		return etcdfile.IncompatibleAdvice
+	case errors.Is(err, etcdfile.ErrDamaged):
+		return `use another copy, or save a new snapshot with "etcdctl snapshot save"`
 	}
 	return keyAdvice(cmd, err, fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 }

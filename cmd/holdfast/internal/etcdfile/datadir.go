@@ -69,6 +69,9 @@ func ReadRestore(dir, walDir string) (_ *node.RestoredMember, warnings []string,
 			dir, node.ErrNotDataDirectory, err, migrationCommands(dir, restore.Self, savedMembers(file, info.Size())))
 	}
 	contents, err := Read(file, info.Size())
+	if errors.Is(err, ErrIncompatible) {
+		return nil, nil, fmt.Errorf("%s: %w; %s; then move member/ elsewhere, and restore the new snapshot", path, err, IncompatibleAdvice)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w; move member/ elsewhere, and restore the snapshot again", path, err)
 	}

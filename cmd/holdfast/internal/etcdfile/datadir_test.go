@@ -11,11 +11,14 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/node"
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 )
 
 // The logs here are built by hand. Those of etcd's own tools are tested in jepsen/external/etcd37/migration.
@@ -176,4 +179,27 @@ func FuzzParseInitialLog(f *testing.F) {
 		_, err = parseInitialLog(slices.Concat(log, entryFrame(2, "")))
 		require.Error(t, err, "a leader's entry went unnoticed")
 	})
+}
+
+// etcd's --max-request-bytes has no maximum. Restoring the same snapshot again would not help.
+func TestOversizedValueIsNotDamage(t *testing.T) {
+	dir := etcdDirectory(t, map[string][]byte{firstLogFile: restoredLog})
+	db, err := bbolt.Open(dir+"/member/snap/db", 0o600, nil)
+	require.NoError(t, err)
+	require.NoError(t, db.Update(func(tx *bbolt.Tx) error {
+		keys := tx.Bucket([]byte(bucketKeys))
+		revision, record := keys.Cursor().First()
+		kv := new(mvccpb.KeyValue)
+		require.NoError(t, proto.Unmarshal(record, kv))
+		kv.Value = make([]byte, mvcc.MaxRequestBytes)
+		record, err := proto.Marshal(kv)
+		require.NoError(t, err)
+		return keys.Put(revision, record)
+	}))
+	require.NoError(t, db.Close())
+
+	_, _, err = ReadRestore(dir, "")
+	require.ErrorIs(t, err, ErrIncompatible)
+	require.NotErrorIs(t, err, ErrDamaged)
+	require.Regexp(t, `v3 key "key\d+": the key and its value have 10485769 bytes, and the maximum is 10 MiB.*; delete or shrink`, err.Error())
 }

@@ -26,6 +26,12 @@ import (
 // ErrDamaged indicates that a file is not an intact etcd database.
 var ErrDamaged = errors.New("invalid or corrupt etcd snapshot")
 
+// ErrIncompatible indicates that an etcd database is intact, but has data that a store cannot hold.
+var ErrIncompatible = errors.New("the etcd snapshot has data that Holdfast cannot store")
+
+// IncompatibleAdvice is the remedy for ErrIncompatible.
+const IncompatibleAdvice = "delete or shrink that data in etcd, and save a new snapshot"
+
 // Contents is the result of [Read].
 type Contents struct {
 	// State has the current version of each key, with its revisions. It has no history and no members.
@@ -37,7 +43,7 @@ type Contents struct {
 }
 
 // Read reads a file of the given size that was written by etcd 3.4 to 3.7, or by [Write]. It holds the current keys in
-// memory. The error wraps ErrDamaged, unless the file is intact but has data that a store cannot hold.
+// memory. The error wraps ErrDamaged or ErrIncompatible.
 func Read(file io.ReaderAt, size int64) (*Contents, error) {
 	r := &reader{base: kernel.New(), access: new(access.Access)}
 	if err := r.read(file, size); err != nil {
@@ -45,7 +51,7 @@ func Read(file io.ReaderAt, size int64) (*Contents, error) {
 	}
 	state, err := r.data.Replace(r.base)
 	if err != nil {
-		return nil, fmt.Errorf("convert etcd snapshot: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrIncompatible, err)
 	}
 	r.State = state
 	return &r.Contents, nil
