@@ -102,6 +102,9 @@ func (e *ProtocolError) Error() string {
 	if IsTurnedOff(e) {
 		return turnedOff
 	}
+	if IsTLSRequired(e) {
+		return fmt.Sprintf("the port requires TLS: %q", e.Body)
+	}
 	if e.tooLarge {
 		return fmt.Sprintf("the response exceeds %d bytes", MaxResponseBytes)
 	}
@@ -117,6 +120,12 @@ const turnedOff = "this API is turned off in the node's configuration"
 func IsTurnedOff(err error) bool {
 	failure, ok := errors.AsType[*ProtocolError](err)
 	return ok && failure.Status == http.StatusNotFound && strings.HasSuffix(failure.Body, turnedOff)
+}
+
+// IsTLSRequired reports whether a plaintext request reached a TLS port. Holdfast responds as net/http does.
+func IsTLSRequired(err error) bool {
+	failure, ok := errors.AsType[*ProtocolError](err)
+	return ok && failure.Status == http.StatusBadRequest && failure.Body == "Client sent an HTTP request to an HTTPS server."
 }
 
 // isTooLarge reports whether a response exceeded MaxResponseBytes.

@@ -64,6 +64,9 @@ func (c *Client) Do(ctx context.Context, method, target string, request any) (Re
 	}
 	alwaysRetry := func(Response) bool { return true }
 	resp, err := c.failover(ctx, method, target, content, alwaysRetry)
+	if resp.Status == http.StatusBadRequest && IsTLSRequired(resp.protocolError()) { // not a response of the API
+		return resp, resp.protocolError()
+	}
 
 	// Rotate the endpoints, so that the one that responded comes first.
 	if i := slices.Index(c.endpoints, resp.Endpoint); i > 0 {

@@ -42,6 +42,10 @@ func requestError(what string, c *client.Client, err error) error {
 			"specify a trusted client certificate with --cert-file and --key-file")
 	case client.IsUntrusted(err):
 		return commandError(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return commandError(what, strings.Join(c.Endpoints(), ","), err, "the port does not use TLS, so use http:// in --endpoints")
+	case errors.As(err, &protocol) && client.IsTLSRequired(err):
+		return commandError(what, protocol.Endpoint, err, "use https:// in --endpoints, and specify the server's CA with --ca-file")
 	case errors.As(err, &unreachable):
 		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
