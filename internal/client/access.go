@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -69,7 +70,16 @@ func (c *Client) EnableAuth(ctx context.Context, keepGuests bool) error {
 // Authenticate sets the Basic authentication credentials that are sent with each request.
 func (c *Client) Authenticate(name, password string) {
 	c.Authorize("Basic " + base64.StdEncoding.EncodeToString([]byte(name+":"+password)))
+	c.user = name
 }
 
 // Authorize sets the Authorization header that is sent with each request.
-func (c *Client) Authorize(header string) { c.authorization = header }
+func (c *Client) Authorize(header string) {
+	c.authorization = header
+	c.user = ""
+}
+
+// Credentials returns the user whose password is sent with each request, or "", and whether a token is sent instead.
+func (c *Client) Credentials() (user string, hasToken bool) {
+	return c.user, strings.HasPrefix(c.authorization, "Bearer ")
+}

@@ -48,6 +48,7 @@ type Client struct {
 	stallTimeout  time.Duration // inactivity timeout for snapshot downloads
 	http          *http.Client
 	authorization string // Authorization header; omitted if empty
+	user          string // the name in authorization, if that has a password
 }
 
 // New returns a client for endpoints of the form "http://host:port", "https://host:port" or "host:port". The timeout

@@ -237,7 +237,7 @@ func managementError(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.APIError
 	var unknown *client.UnknownOutcomeError
 	switch {
-	case errors.As(err, &rejection):
+	case errors.As(err, &rejection) && !mayBeWrongCredentials(err):
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	case errors.As(err, &unknown):
 		return commandError(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")

@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -45,10 +46,12 @@ func requestError(what string, c *client.Client, err error) error {
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return commandError(what, strings.Join(c.Endpoints(), ","), err, "the port does not use TLS, so use http:// in --endpoints")
 	case errors.As(err, &protocol) && client.IsTLSRequired(err):
-		return commandError(what, protocol.Endpoint, err, "use https:// in --endpoints, and specify the server's CA with --ca-file")
+		return commandError(what, protocol.Endpoint, err, tlsAdvice)
 	case errors.As(err, &unreachable):
 		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
+	case mayBeWrongCredentials(err):
+		return credentialsError(what, c, err)
 	case errors.As(err, &rejection) && rejection.Status == http.StatusInsufficientStorage && rejection.Code == 0:
 		return logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err)) // includes its own advice
 	case errors.As(err, &rejection):
@@ -56,8 +59,6 @@ func requestError(what string, c *client.Client, err error) error {
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
 		return commandError(what, protocol.Endpoint, err,
 			"set --username to a user with the root role, and check the password")
-	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
-		return commandError(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
 	case errors.As(err, &protocol) && client.IsTurnedOff(err):
 		return commandError(what, protocol.Endpoint, err,
 			"commands for v2 keys (--api 2) require a node with --enable-v2, and those for v3 keys require --enable-grpc-gateway")
@@ -65,6 +66,64 @@ func requestError(what string, c *client.Client, err error) error {
 		return commandError(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
 	}
 	return commandError(what, strings.Join(c.Endpoints(), ","), err, "try again")
+}
+
+// tlsAdvice applies if a plaintext request reaches a TLS port.
+const tlsAdvice = "use https:// in --endpoints, and specify the server's CA with --ca-file"
+
+// lostPasswordAdvice applies if the root user cannot log in.
+const lostPasswordAdvice = `to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
+
+// isAmbiguousDenial reports whether err is a denial of the v2 or the Consul API. These do not distinguish wrong
+// credentials from a missing permission.
+func isAmbiguousDenial(err error) bool {
+	switch client.StatusOf(err) {
+	case http.StatusUnauthorized:
+		return strings.Contains(err.Error(), "Insufficient credentials")
+	case http.StatusForbidden:
+		return strings.Contains(err.Error(), "Permission denied")
+	}
+	return false
+}
+
+// mayBeWrongCredentials reports whether a wrong or missing password or token may have caused err.
+func mayBeWrongCredentials(err error) bool {
+	isInvalidToken := errors.Is(err, rpctypes.ErrInvalidAuthToken) // a watch reports this with another status
+	return client.StatusOf(err) == http.StatusUnauthorized || isInvalidToken || isAmbiguousDenial(err)
+}
+
+// credentialsError returns the error for a request that [mayBeWrongCredentials] applies to.
+func credentialsError(what string, c *client.Client, err error) error {
+	advice := credentialsAdvice(c, err)
+	// Replace the server's message, because the v3 API reports a wrong password as an invalid token.
+	switch user, hasToken := c.Credentials(); {
+	case isAmbiguousDenial(err):
+	case user != "":
+		err = codedError{error: errors.New("the user name or the password is incorrect"), code: exitDenied}
+	case hasToken:
+		err = codedError{error: errors.New("the token is invalid, expired or revoked"), code: exitDenied}
+	}
+	return commandError(what, strings.Join(c.Endpoints(), ","), err, advice)
+}
+
+// credentialsAdvice returns the advice of [credentialsError], which depends on the credentials that the client has sent.
+func credentialsAdvice(c *client.Client, err error) string {
+	user, hasToken := c.Credentials()
+	permission := ""
+	if isAmbiguousDenial(err) {
+		permission = ", and that the account has this permission"
+	}
+	switch {
+	case hasToken:
+		return "check --token or HOLDFAST_TOKEN" + permission
+	case user == access.RootName:
+		return "check --username and the password; " + lostPasswordAdvice
+	case user != "":
+		return "check --username and the password" + permission
+	case permission != "":
+		return "use --username or --token with an account that has this permission; " + lostPasswordAdvice
+	}
+	return "authentication is enabled, so specify --username or --token"
 }
 
 // invalidUTF8Error returns the error for arguments or a password that are not valid UTF-8, and so cannot be encoded as
@@ -80,7 +139,7 @@ func storeErrorAdvice(c *client.Client, rejection *client.StoreError) string {
 	switch {
 	case errors.Is(rejection, rpctypes.ErrUserEmpty):
 		return "authentication is enabled, so specify --username or --token"
-	case deniedV3(rejection):
+	case deniedV3(rejection) || rejection.Message == "permission denied": // the latter is from Holdfast's own API
 		code = int(kernel.CodeUnauthorized)
 	case errors.Is(rejection, rpctypes.ErrNoSpace):
 		code = int(kernel.CodeQuotaExceeded)
@@ -112,9 +171,6 @@ func storeErrorAdvice(c *client.Client, rejection *client.StoreError) string {
 		return `delete keys ("holdfast du" shows the largest), or ` + quotaAdvice(c)
 	case kernel.CodeEventCleared:
 		return "only recent events are retained, so read the key again and watch from the returned index"
-	}
-	if rejection.Status == http.StatusUnauthorized {
-		return `set --username to a user with the root role; to reset a lost password, run "holdfast user passwd root --data-dir DIRECTORY"`
 	}
 	isServerError := rejection.Status/100 == 5
 	if isServerError {

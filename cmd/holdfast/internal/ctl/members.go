@@ -452,7 +452,7 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 	leader := oldLeader
 	if oldLeader.ID != targetID {
 		_, err := c.Consul(ctx, http.MethodPost, "/v1/operator/raft/transfer-leader", query)
-		if _, ok := errors.AsType[*client.APIError](err); ok {
+		if _, ok := errors.AsType[*client.APIError](err); ok && !mayBeWrongCredentials(err) {
 			return commandError(what, c.Endpoints()[0], err,
 				`the new leader must be a running voter; see "holdfast status"`)
 		}
@@ -497,7 +497,7 @@ func memberChangeError(cmd *cli.Command, c *client.Client, err error) error {
 		return commandError(program.CommandName(cmd), unknown.Endpoint, err, checkFirst)
 	case errors.As(err, &rejection) && rejection.Status == http.StatusPreconditionFailed:
 		return commandError(program.CommandName(cmd), rejection.Endpoint, err, "try again in a moment")
-	case errors.As(err, &rejection) && rejection.Status/100 == 4:
+	case errors.As(err, &rejection) && rejection.Status/100 == 4 && !mayBeWrongCredentials(err):
 		return commandError(program.CommandName(cmd), rejection.Endpoint, err, checkFirst)
 	}
 	return requestError(program.CommandName(cmd), c, err)

@@ -77,8 +77,13 @@ func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path str
 	body, err := c.Consul(ctx, method, path, query)
 	if err != nil {
 		text := what + ": " + logs.Escape(err.Error())
-		if _, ok := errors.AsType[*client.UnreachableError](err); ok {
+		switch {
+		case errors.As(err, new(*client.UnreachableError)):
 			text += "; check that the node is running and that --endpoints is its client URL"
+		case client.IsTLSRequired(err):
+			text += "; " + tlsAdvice
+		case mayBeWrongCredentials(err):
+			text += "; " + credentialsAdvice(c, err)
 		}
 		return nil, &program.PlainError{Text: text, Code: program.ExitFailed, Err: err}
 	}

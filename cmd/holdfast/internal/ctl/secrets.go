@@ -53,7 +53,7 @@ func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path st
 	defer c.Close()
 	response, err := c.Antfly(ctx, method, "/secrets"+path, body)
 	var rejection *client.APIError
-	if errors.As(err, &rejection) {
+	if errors.As(err, &rejection) && !mayBeWrongCredentials(err) {
 		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
 	}
 	if err != nil {
