@@ -61,6 +61,23 @@ func backupCommand() *cli.Command {
 	}
 }
 
+// snapshotAdvice returns the advice for an invalid command line of a table backup command, if it lacks the flags that
+// select a backup. The operator then probably means the entire store. The result is "" for other command lines.
+func snapshotAdvice(cmd *cli.Command) string {
+	const onlyTables = "this command is for Antfly's tables; "
+	hasLocation := cmdline.HasFlag(cmd, "location")
+	selectsBackup := hasLocation && cmdline.HasFlag(cmd, "backup-id")
+	switch name := program.CommandName(cmd); {
+	case name == "backup" || (name == "backup create" && !selectsBackup):
+		return onlyTables + `to back up the entire store, use "holdfast snapshot save"`
+	case name == "backup list" && !hasLocation:
+		return onlyTables + `to list the backups of the entire store, use "holdfast snapshot list"`
+	case (name == "restore" || name == "backup restore") && !selectsBackup && !cmdline.HasFlag(cmd, "cancel"):
+		return onlyTables + `to restore the entire store, use "holdfast snapshot restore"`
+	}
+	return ""
+}
+
 func locationFlag() *cli.StringFlag {
 	return &cli.StringFlag{Name: "location", Usage: "file:// or s3:// `URL` of the backups", Required: true, Local: true}
 }

@@ -119,6 +119,9 @@ func rejectEmpty(cmd *cli.Command, name string) error {
 func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
 	line := cmdline.Of(app)
+	if len(args) == 1 { // under the name etcd, Scan has added the command
+		args = []string{args[0], "--help"}
+	}
 	if line.Command.Name != cmdline.AgentCommand { // a node escapes its own log
 		app.ErrWriter = escapedOutput{w: app.ErrWriter}
 	}
@@ -147,6 +150,9 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	}
 	if err := line.ExplainUndefined(); err != nil && failure.Code == program.ExitUsage {
 		failure.Text = app.Name + " " + err.Error()
+	}
+	if advice := snapshotAdvice(line.Command); advice != "" && failure.Code == program.ExitUsage {
+		failure.Text += "; " + advice
 	}
 	if line.ForAgent {
 		failure.Text += `; to start a node, run "holdfast agent" with these flags`
