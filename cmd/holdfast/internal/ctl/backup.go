@@ -276,7 +276,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 	fmt.Fprintln(w, "BACKUP ID\tTIME\tTABLES\tLOCATION")
 	for _, b := range list.Backups {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n",
-			printableKey(b.BackupID), b.Timestamp.UTC().Format(time.RFC3339), len(b.Tables), printableKey(b.Location))
+			printableKey(b.BackupID), formatTime(b.Timestamp), len(b.Tables), printableKey(b.Location))
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return printResponse(cmd, body, text.String())
@@ -297,7 +297,7 @@ func backupStatus(ctx context.Context, cmd *cli.Command) error {
 	}
 	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n",
 		printableKey(progress.BackupID), printableKey(progress.Location), progress.Status,
-		progress.TablesDone, progress.Tables, progress.Keys, progress.Started.UTC().Format(time.RFC3339))
+		progress.TablesDone, progress.Tables, progress.Keys, formatTime(progress.Started))
 	if progress.Error != "" {
 		text = fmt.Appendf(text, "%s\n", logs.Escape(progress.Error))
 	}

@@ -228,5 +228,5 @@ func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time)
 			`warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
 	}
 	return printTextOrJSON(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
-		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
+		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, formatTime(until)))
 }

@@ -84,7 +84,7 @@ func renewAll(cmd *cli.Command) error {
 		}
 	}
 	if len(expiring) == 0 && len(failures) == 0 {
-		cmdline.Note(cmd, "No certificate expires before %s.", time.Now().Add(life).Format(time.DateOnly))
+		cmdline.Note(cmd, "No certificate expires before %s.", formatTime(time.Now().Add(life)))
 	}
 	return errors.Join(failures...)
 }
@@ -128,7 +128,7 @@ func (c expiringCertificate) String() string {
 	if time.Until(c.until) < 0 {
 		verb = "expired"
 	}
-	return fmt.Sprintf("%s.crt %s on %s", c.name, verb, c.until.Format(time.DateOnly))
+	return fmt.Sprintf("%s.crt %s at %s", c.name, verb, formatTime(c.until))
 }
 
 // expiringCertificates returns the certificates in the directory that expire within the given time and are not revoked.

@@ -59,9 +59,9 @@ func describeEvents(events []inspect.Event) string {
 	}
 	var text strings.Builder
 	for _, e := range events {
-		fmt.Fprintf(&text, "%s  %s", e.Time.Local().Format(time.DateTime), logs.Escape(e.Message))
+		fmt.Fprintf(&text, "%s  %s", formatTime(e.Time), logs.Escape(e.Message))
 		if !e.End.IsZero() {
-			fmt.Fprintf(&text, ", until %s", e.End.Local().Format(time.TimeOnly))
+			fmt.Fprintf(&text, ", until %s", formatTime(e.End))
 		}
 		text.WriteString("\n")
 	}

@@ -189,7 +189,7 @@ func describeRevision(r inspect.Revision, oneKey bool) string {
 	var text strings.Builder
 	when := "unknown time"
 	if !r.Time.IsZero() {
-		when = replay.FormatTime(r.Time.Local())
+		when = replay.FormatTime(r.Time.UTC())
 	}
 	fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
 	if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {

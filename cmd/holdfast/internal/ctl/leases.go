@@ -114,7 +114,7 @@ func describeLease(l inspect.Lease) string {
 	fmt.Fprintf(&text, "Lease:       %v\n", l.ID)
 	fmt.Fprintf(&text, "Owner:       %s\n", printableKey(l.Owner.String()))
 	if !l.Granted.IsZero() {
-		fmt.Fprintf(&text, "Granted:     %s\n", l.Granted.Local().Format(time.DateTime))
+		fmt.Fprintf(&text, "Granted:     %s\n", formatTime(l.Granted))
 	}
 	fmt.Fprintf(&text, "TTL:         %v\n", time.Duration(l.TTL)*time.Second)
 	fmt.Fprintf(&text, "Renewed:     %v ago\n", roundMillis(l.IdleMillis))

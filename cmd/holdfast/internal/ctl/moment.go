@@ -18,7 +18,7 @@ import (
 )
 
 const momentHelp = "WHEN is a revision, a duration such as 10m or 1d, or a local time such as 14:05, 14:05:30 or\n" +
-	"\"2026-03-01 14:05\"."
+	"\"2026-03-01 14:05\". Commands print UTC, so copy such a time with its date and its Z."
 
 // maxSlowClock is how far a time of day must be ahead to mean yesterday, rather than a slow clock or a wrong time zone.
 const maxSlowClock = 3 * time.Hour
@@ -97,7 +97,7 @@ func parseMoment(text string, now time.Time) (string, error) {
 		laterToday := reading.Add(-time.Duration(offset) * time.Second).After(now)
 		if laterToday && !slices.ContainsFunc(occurrences(reading, now.Location()), now.After) {
 			if reading.Add(-time.Duration(offset)*time.Second).Sub(now) < maxSlowClock {
-				return "", fmt.Errorf("is in the future, because this machine's clock shows %s; add the date", now.Format("15:04"))
+				return "", fmt.Errorf("is in the future, because this machine's clock shows %s; add the date", now.Format("15:04 MST"))
 			}
 			reading = reading.AddDate(0, 0, -1)
 		}

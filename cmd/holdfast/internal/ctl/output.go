@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/internal/client"
@@ -139,6 +140,10 @@ func printResponse(cmd *cli.Command, raw []byte, text string) error {
 	}
 	return write(cmd.Root().Writer, []byte(text))
 }
+
+// formatTime formats a time to the second. Commands print all times in UTC, like the members' messages and the names of
+// a backup's files, so that they can be compared. A WHEN flag accepts the result.
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // The number of spaces between the columns of a table.
 const (

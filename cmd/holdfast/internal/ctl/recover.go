@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
@@ -135,7 +134,7 @@ func describeDamage(text *bytes.Buffer, r *node.Recovery) {
 		fmt.Fprintf(text, "will be lost: log entries %d to %d, and any later entries that left no trace\n", r.Last+1, damage.MaxIndex)
 		when := ""
 		if !damage.KeptUntil.IsZero() {
-			when = " after " + damage.KeptUntil.UTC().Format(time.RFC3339)
+			when = " after " + formatTime(damage.KeptUntil)
 		}
 		fmt.Fprintf(text, "Acknowledged writes%s will be undone, including deletions and changes to users and permissions.\n", when)
 	} else {

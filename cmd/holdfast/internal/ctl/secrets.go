@@ -97,7 +97,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 	for _, secret := range list.Secrets {
 		updated := "-"
 		if !secret.UpdatedAt.IsZero() {
-			updated = secret.UpdatedAt.Format(time.RFC3339)
+			updated = formatTime(secret.UpdatedAt)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", secret.Key, secretSources[secret.Status], secret.EnvVar, updated)
 		if secret.Error != "" {

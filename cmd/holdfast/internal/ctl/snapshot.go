@@ -47,7 +47,7 @@ func snapshotCommand() *cli.Command {
 					"cluster is needed. Use it with \"holdfast snapshot restore\" or \"holdfast import\". It is never later\n" +
 					"than --at, but can have an earlier revision, because concurrent writes are not separated.\n" +
 					"\"holdfast snapshot list LOCATION\" shows what can be recovered.\n\n" +
-					momentHelp + " It may also be a time from a listing, or a log index such as i1500.",
+					momentHelp + "\nWHEN may also be a log index such as i1500.",
 				Flags: append(locationFlags(),
 					&cli.StringFlag{Name: "at", Usage: "with --from, rebuild the store as of `WHEN` (default: the end of the backup)", Local: true},
 					&cli.BoolFlag{

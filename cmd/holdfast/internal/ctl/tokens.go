@@ -66,7 +66,7 @@ func tokenList(ctx context.Context, cmd *cli.Command) error {
 	for _, t := range list.Tokens {
 		expires := "never"
 		if t.Expires != nil {
-			expires = t.Expires.Format(time.RFC3339)
+			expires = formatTime(*t.Expires)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\n", t.ID, printableKey(t.Role), expires)
 	}

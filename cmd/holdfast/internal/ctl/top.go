@@ -94,7 +94,7 @@ func refreshTop(ctx context.Context, cmd *cli.Command, c *client.Client, report 
 	var failure error
 	for ctx.Err() == nil {
 		screen := fmt.Sprintf("%s, sorted by %s (see --sort). Press Ctrl-C to exit.\n",
-			time.Now().Format(time.TimeOnly), cmd.String("sort"))
+			formatTime(time.Now()), cmd.String("sort"))
 		if failure != nil {
 			screen += failure.Error() + "\n"
 		} else {
