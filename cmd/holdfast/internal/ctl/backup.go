@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -185,11 +186,14 @@ func showProgress(
 }
 
 // showStatusLine displays a progress line, if standard error is a terminal, until the returned function is called.
+// That function may be called repeatedly. Only one line can be displayed at a time.
 func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(context.Context) string) (stop func()) {
 	terminal := unescaped(cmd.Root().ErrWriter)
 	if !isTerminal(terminal) {
 		return func() {}
 	}
+	stderr := cmd.Root().ErrWriter
+	cmd.Root().ErrWriter = escapedOutput{w: terminal, prefix: clearLine} // a warning replaces the line, instead of continuing it
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -197,21 +201,22 @@ func showStatusLine(ctx context.Context, cmd *cli.Command, progressLine func(con
 		tick := time.NewTicker(progressInterval)
 		defer tick.Stop()
 		for {
+			if text := progressLine(ctx); text != "" {
+				_, _ = io.WriteString(terminal, clearLine+logs.Escape(text))
+			}
 			select {
 			case <-ctx.Done():
 				_, _ = io.WriteString(terminal, clearLine)
 				return
 			case <-tick.C:
-				if text := progressLine(ctx); text != "" {
-					_, _ = io.WriteString(terminal, clearLine+logs.Escape(text))
-				}
 			}
 		}
 	}()
-	return func() {
+	return sync.OnceFunc(func() {
 		cancel()
 		<-ended
-	}
+		cmd.Root().ErrWriter = stderr
+	})
 }
 
 // backupProgress returns the progress line of the running backup, or "" if there is none or the request fails.
@@ -238,7 +243,9 @@ func managementGet(
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	stopProgress := showActivity(ctx, cmd, "Waiting for the response")
 	body, err := c.AntflyLong(ctx, http.MethodGet, path, query, nil)
+	stopProgress()
 	if err == nil {
 		err = json.Unmarshal(body, result)
 	}

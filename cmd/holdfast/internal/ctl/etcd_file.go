@@ -26,7 +26,9 @@ import (
 // openArchive is like openVerified, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
 // are gzipped too, and are returned as they are.
 func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
+	stopOpening := showActivity(ctx, cmd, "Reading the file") // may download, decrypt and verify it
 	file, err := openVerified(ctx, cmd, name)
+	stopOpening()
 	if err != nil {
 		return nil, err
 	}

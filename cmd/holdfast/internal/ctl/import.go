@@ -145,7 +145,9 @@ func exportCommand() *cli.Command {
 			if _, err := program.Arguments(cmd, 0, 1); err != nil {
 				return err
 			}
+			stopProgress := showActivity(ctx, cmd, "Downloading a snapshot")
 			state, err := migrate.Download(ctx, c)
+			stopProgress()
 			if err != nil {
 				return requestError("export", c, err)
 			}
@@ -237,7 +239,10 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) er
 			return err
 		}
 	}
-	if migration.etcd, err = migrate.Open(ctx, cfg); err != nil {
+	stopProgress := showActivity(ctx, cmd, "Connecting to the source")
+	migration.etcd, err = migrate.Open(ctx, cfg)
+	stopProgress()
+	if err != nil {
 		return migration.sourceError(err)
 	}
 	defer migration.etcd.Close()
@@ -254,8 +259,14 @@ type etcdImport struct {
 	etcd *migrate.Source
 }
 
+// readSource reads etcd, and shows the progress on a terminal.
+func (m *etcdImport) readSource(ctx context.Context) (*migrate.Copy, error) {
+	defer showActivity(ctx, m.cmd, "Reading the source")()
+	return m.etcd.Read(ctx)
+}
+
 func (m *etcdImport) copyPrefix(ctx context.Context, prefix string) error {
-	copied, err := m.etcd.Read(ctx)
+	copied, err := m.readSource(ctx)
 	if err != nil {
 		return m.sourceError(err)
 	}
@@ -293,7 +304,10 @@ func (m *etcdImport) copyAll(ctx context.Context) error {
 		return err
 	}
 	m.cfg.Logf("Loaded the copy into the target; comparing both stores.")
-	if err := migrate.Verify(ctx, m.etcd, m.target, copied); err != nil {
+	stopProgress := showActivity(ctx, m.cmd, "Comparing")
+	err = migrate.Verify(ctx, m.etcd, m.target, copied)
+	stopProgress()
+	if err != nil {
 		if errors.Is(err, migrate.ErrDiffers) {
 			err = codedError{error: err, code: exitCondition}
 		}
@@ -307,7 +321,7 @@ func (m *etcdImport) copyAll(ctx context.Context) error {
 
 // read reads etcd and builds the target's new state.
 func (m *etcdImport) read(ctx context.Context) (*migrate.Copy, *kernel.State, error) {
-	copied, err := m.etcd.Read(ctx)
+	copied, err := m.readSource(ctx)
 	if err != nil {
 		return nil, nil, m.sourceError(err)
 	}
@@ -362,7 +376,9 @@ type wholeImport struct {
 
 // readTarget returns the target's state.
 func (m *wholeImport) readTarget(ctx context.Context) (*kernel.State, error) {
+	stopProgress := showActivity(ctx, m.cmd, "Reading the current data")
 	state, err := migrate.Download(ctx, m.target)
+	stopProgress()
 	if err != nil {
 		return nil, requestError("import", m.target, err)
 	}

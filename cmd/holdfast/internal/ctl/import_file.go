@@ -148,7 +148,9 @@ func importKeys(ctx context.Context, cmd *cli.Command, c *client.Client, source 
 		return commandError("import", source, codedError{error: errors.New("no keys are selected"), code: exitNotFound},
 			"nothing was changed; check the prefix or the pattern, including its leading slash")
 	}
+	stopProgress := showActivity(ctx, cmd, "Comparing the keys")
 	plan, err := file.Compare(ctx, c, cmd.Bool("include-leased"), changes.Lister{KeysOnly: cmd.Bool("keys-only"), Reveal: cmd.Bool("reveal")})
+	stopProgress()
 	if err != nil {
 		return suggestKeySpace(file, requestError("import", c, err))
 	}

@@ -65,11 +65,14 @@ func printTextOrJSON(cmd *cli.Command, value any, text string) error {
 // escapedOutput replaces standard error, and standard output if that is a terminal. It escapes the characters with which
 // a name, a value or a server's message could control the terminal. The escapes are valid in JSON. Newlines pass, so
 // commands must still print names with printableKey.
-type escapedOutput struct{ w io.Writer }
+type escapedOutput struct {
+	w      io.Writer
+	prefix string // a control sequence that precedes each write
+}
 
 // Write implements io.Writer.
 func (e escapedOutput) Write(text []byte) (int, error) {
-	if _, err := io.WriteString(e.w, logs.EscapeLines(string(text))); err != nil {
+	if _, err := io.WriteString(e.w, e.prefix+logs.EscapeLines(string(text))); err != nil {
 		return 0, err
 	}
 	return len(text), nil

@@ -71,7 +71,9 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		open = node.OpenSalvage
 		command += " --salvage"
 	}
+	stopProgress := showActivity(ctx, cmd, "Reading the data directory")
 	recovery, err := open(ctx, dir, network, cmd.Root().ErrWriter)
+	stopProgress()
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
@@ -86,7 +88,10 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
-	if err := recovery.Run(); err != nil {
+	stopProgress = showActivity(ctx, cmd, "Recovering")
+	err = recovery.Run()
+	stopProgress()
+	if err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
 	noteKeptQuota(cmd, recovery.QuotaOverride)

@@ -182,6 +182,8 @@ func (r *replacement) saveToLocation(ctx context.Context) string {
 
 // canRead reports whether this process can read an intact scheduled snapshot from a path or a URL.
 func (r *replacement) canRead(ctx context.Context, name string) bool {
+	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
+	defer stopProgress()
 	file, err := openVerified(ctx, r.cmd, name)
 	if errors.As(err, new(replay.KeyError)) {
 		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot cannot be read: %v; see --%s", err, keyFileFlagName)

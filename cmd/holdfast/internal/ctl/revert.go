@@ -51,7 +51,9 @@ func revert(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	query.Set("include_leased", strconv.FormatBool(cmd.Bool("include-leased")))
 	previewCtx, cancel := withExplicitTimeout(ctx, cmd) // beyond the history, the member lists the backup
 	defer cancel()
+	stopProgress := showActivity(ctx, cmd, "Finding the changes")
 	preview, err := decodeResponse[inspect.RevertPreview](c.GetLong(previewCtx, "/v1/revert", query))
+	stopProgress()
 	if err == nil && preview.Preview == nil {
 		err = errors.New("unexpected response: no preview")
 	}

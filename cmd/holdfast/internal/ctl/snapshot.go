@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -102,12 +103,17 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
 	}
 	defer file.discard()
+	var received byteCounter
+	stopProgress := showStatusLine(ctx, cmd, func(context.Context) string {
+		return fmt.Sprintf("Saving the snapshot: %s received", formatSize(received.Load()))
+	})
+	defer stopProgress()
 	snapshot, err := c.Snapshot(ctx, cmd.Bool("stale"))
 	if err != nil {
 		return saveError(c, err, cmd.Bool("stale"))
 	}
 	defer snapshot.Close()
-	meta, info, err := archive.Verify(io.TeeReader(snapshot, file))
+	meta, info, err := archive.Verify(io.TeeReader(snapshot, io.MultiWriter(file, &received)))
 	if err != nil {
 		return commandError("snapshot save", snapshot.Endpoint, err, saveAdvice(err, file.failed()))
 	}
@@ -115,6 +121,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err,
 			fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
+	stopProgress()
 	noteUnencrypted(cmd)
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(messages, struct {
@@ -128,6 +135,15 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 			meta.Committed)
 	}
 	return write(messages, text)
+}
+
+// byteCounter is a writer that only counts its bytes, for a progress line.
+type byteCounter struct{ atomic.Int64 }
+
+// Write implements io.Writer.
+func (b *byteCounter) Write(p []byte) (int, error) {
+	b.Add(int64(len(p)))
+	return len(p), nil
 }
 
 // saveError returns the error for a snapshot request that failed before any data was received. A member without a
@@ -200,7 +216,9 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}
 	defer file.Close()
+	stopProgress := showActivity(ctx, cmd, "Verifying the snapshot")
 	meta, info, err := archive.Verify(file)
+	stopProgress()
 	if err != nil {
 		advice := `do not restore this file; use an intact file created by "holdfast snapshot save"`
 		if errors.Is(err, kernel.ErrNewerVersion) {

@@ -78,7 +78,6 @@ func openVerified(ctx context.Context, cmd *cli.Command, name string) (*os.File,
 	if err != nil || !isScheduled {
 		return file, err
 	}
-	defer showActivity(ctx, cmd, "Verifying the snapshot")()
 	if err := named.Verify(io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}

@@ -76,7 +76,9 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	stopProgress := showActivity(ctx, cmd, "Verifying the snapshot")
 	meta, info, err := archive.Verify(file)
+	stopProgress()
 	if err != nil {
 		return commandError("snapshot restore", args[0], stripPath(err),
 			restoreAdvice(err, `specify a file created by "holdfast snapshot save"`))

@@ -83,7 +83,9 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	file, err := openSnapshot(ctx, cmd, name)
 	if err == nil {
 		defer file.Close()
+		stopProgress := showActivity(ctx, cmd, "Reading the snapshot")
 		restore.State, meta, err = archive.Load(file)
+		stopProgress()
 	}
 	if bump := cmd.Uint64("bump-revision"); err == nil && bump > 0 {
 		data := kernel.ImportOf(restore.State)
@@ -96,7 +98,10 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 
 	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there
-	if err := restore.Create(dir); err != nil {
+	stopProgress := showActivity(ctx, cmd, "Writing the data directory")
+	err = restore.Create(dir)
+	stopProgress()
+	if err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
 	}
 	if restore.State.View().Keys() == 0 {

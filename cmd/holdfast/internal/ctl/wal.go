@@ -48,12 +48,14 @@ func walInspect(_ context.Context, cmd *cli.Command) error {
 	return nil
 }
 
-func walVerify(_ context.Context, cmd *cli.Command) error {
+func walVerify(ctx context.Context, cmd *cli.Command) error {
 	args, err := program.Arguments(cmd, 1, 1, "DIR")
 	if err != nil {
 		return err
 	}
+	stopProgress := showActivity(ctx, cmd, "Verifying the log")
 	report, err := wal.Verify(logRoot(args[0]))
+	stopProgress()
 	if wal.IsDamage(err) {
 		return fmt.Errorf("wal %w; do not delete anything; see docs/guides/troubleshooting.md", err)
 	}
