@@ -582,6 +582,7 @@ func TestSmallManifestCannotExhaustMemory(t *testing.T) {
 		"empty tables":      valid + `"tables":[` + fill("{},") + `{}]}`,
 		"numbers as tables": valid + `"TABLES":[` + fill("0,") + `0],"tables":[]}`,
 		"empty shards":      valid + `"tables":[{"name":"\\","shards":[` + fill("null,") + `{}]}]}`,
+		"padded tables":     valid + `"tables":[` + fill(fmt.Sprintf("%-64s", `{"shards":[{}]},`)) + `{}]}`,
 		"HTML characters":   valid + `"lineage":"` + fill("<") + `"}`,
 		"invalid UTF-8":     valid + `"lineage":"` + fill("\xff") + `"}`,
 	} {

@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -190,7 +191,7 @@ func isTooDense(content []byte) bool {
 	expanded := 0
 	var open []byte // the opening brackets
 	inString, escaped := false, false
-	for _, c := range content {
+	for i, c := range content {
 		switch {
 		case c == '<' || c == '>' || c == '&':
 			expanded += len(`\u003c`)
@@ -204,6 +205,9 @@ func isTooDense(content []byte) bool {
 			inString = true
 		case c == '[' || c == '{':
 			open = append(open, c)
+			if c == '[' && !bytes.HasPrefix(content[i:], []byte("[]")) {
+				expanded += minEntryBytes
+			}
 		case len(open) == 0:
 		case c == ']' || c == '}':
 			open = open[:len(open)-1]
