@@ -39,7 +39,7 @@ func mergeLocationWarnings(labels map[string][]string) {
 	}
 	if len(others) > 0 {
 		slices.Sort(others)
-		labels[texts[kept]+"; "+strings.Join(others, " and ")+" cannot read the location either"] = labels[texts[kept]]
+		labels[texts[kept]+"; also, "+strings.Join(others, " and ")+" cannot read the location"] = labels[texts[kept]]
 		delete(labels, texts[kept])
 	}
 }

@@ -52,8 +52,8 @@ func requestError(what string, c *client.Client, err error) error {
 			"check that the node is running and that --endpoints is its client URL")
 	case mayBeWrongCredentials(err):
 		return credentialsError(what, c, err)
-	case errors.As(err, &rejection) && rejection.Status == http.StatusInsufficientStorage && rejection.Code == 0:
-		return logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err)) // includes its own advice
+	case errors.As(err, &rejection) && includesAdvice(rejection):
+		return logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err))
 	case errors.As(err, &rejection):
 		return commandError(what, rejection.Endpoint, err, storeErrorAdvice(c, rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
@@ -66,6 +66,11 @@ func requestError(what string, c *client.Client, err error) error {
 		return commandError(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
 	}
 	return commandError(what, strings.Join(c.Endpoints(), ","), err, "try again")
+}
+
+// includesAdvice reports whether the server's message already says what to try.
+func includesAdvice(rejection *client.StoreError) bool {
+	return rejection.Code == 0 && (rejection.Status == http.StatusInsufficientStorage || rejection.Status == http.StatusFailedDependency)
 }
 
 // tlsAdvice applies if a plaintext request reaches a TLS port.
