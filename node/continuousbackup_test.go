@@ -449,12 +449,13 @@ func TestCloneStopsUsingLocationOfOriginal(t *testing.T) {
 // A start adds a few entries, so the copy of a quiet cluster is no longer behind the location when it first lists it.
 func TestCopyOfQuietClusterStopsUsingLocation(t *testing.T) {
 	for name, row := range map[string]struct {
-		members     int
-		damagedLast bool
+		members                 int
+		damagedLast, failedRead bool
 	}{
 		"one member":               {members: 1},
 		"three members":            {members: 3},
 		"the last file is damaged": {members: 3, damagedLast: true},
+		"the first read fails":     {members: 1, failedRead: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -468,7 +469,11 @@ func TestCopyOfQuietClusterStopsUsingLocation(t *testing.T) {
 				files := original.allFiles()
 
 				clone.fails.Store(true)
-				clone.restart(func(*schedule.Config) {})
+				clone.restart(func(s *schedule.Config) {
+					if row.failedRead {
+						failFirstRead(s)
+					}
+				})
 				clone.writeEntries(10)
 				clone.fails.Store(false)
 				time.Sleep(2 * logInterval)
@@ -480,6 +485,27 @@ func TestCopyOfQuietClusterStopsUsingLocation(t *testing.T) {
 			})
 		})
 	}
+}
+
+// failFirstRead makes the first read after each opening of the location fail.
+func failFirstRead(s *schedule.Config) {
+	open := s.Open
+	s.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
+		storage, err := open(ctx, writer)
+		return &flakyReader{Storage: storage}, err
+	}
+}
+
+type flakyReader struct {
+	backup.Storage
+	failed atomic.Bool
+}
+
+func (r *flakyReader) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	if !r.failed.Swap(true) {
+		return nil, errors.New("injected failure")
+	}
+	return r.Storage.Open(ctx, name)
 }
 
 func TestCloneThatCannotReadLocationChangesNothing(t *testing.T) {
@@ -987,6 +1013,9 @@ func TestFollowerWithWrongKeyIsReported(t *testing.T) {
 				require.Len(t, c.causes(), 1)
 				assert.Regexp(t, "^member "+follower.Config.Name+" [^,]*: cannot continue the backup", c.causes()[0])
 				assert.Contains(t, c.causes()[0], own.path)
+				for _, listed := range follower.Member().ListSaved(t.Context(), replay.Target{}).Members {
+					assert.Equal(t, listed.Name == follower.Config.Name, listed.WrongKeys, listed.Name)
+				}
 				c.requireRunning()
 
 				correct, err := os.ReadFile(files[c.Leader()].path)
@@ -1162,6 +1191,16 @@ func TestSnapshotOfFollowerLeavesNoGapInListing(t *testing.T) {
 		assert.True(t, listed.Ranges[0].AwaitsLog)
 		assert.Empty(t, listed.Gaps)
 		c.requireRunning()
+	})
+}
+
+func TestListingShowsGapIfLogIsOff(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 1, time.Hour)
+		c.restart(func(s *schedule.Config) { s.LogInterval = 0 })
+		c.writeEntries(1)
+		c.takeSnapshot()
+		assert.Len(t, c.Leader().Member().ListSaved(t.Context(), replay.Target{}).Lineages[0].Gaps, 1)
 	})
 }
 

@@ -74,6 +74,8 @@ type BackupMember struct {
 	Encrypted bool
 	// Keys holds the results of [replay.Keys.IDs]. The first key encrypts. It is empty if the member has not reported its keys.
 	Keys []string
+	// WrongKeys is set if the member could not continue the backup, because its keys are missing or do not match.
+	WrongKeys bool
 }
 
 // SnapshotSchedule returns this node's schedule, whose Location is empty if scheduled snapshots are disabled.
@@ -159,6 +161,7 @@ func (m *Member) backupMembers(results []*replica.MemberListing) (members []Back
 			Name:      m.nameOf(result.Member),
 			Encrypted: len(result.Keys) > 0 || slices.ContainsFunc(published, encrypts),
 			Keys:      result.Keys,
+			WrongKeys: result.WrongKeys,
 		})
 	}
 	slices.SortFunc(members, func(a, b BackupMember) int { return cmp.Compare(a.Name, b.Name) })

@@ -35,6 +35,7 @@ type BackupMember struct {
 	Name      string   `json:"name"`
 	Encrypted bool     `json:"encrypted"`
 	Keys      []string `json:"keys,omitempty"`
+	WrongKeys bool     `json:"wrong_keys,omitempty"`
 }
 
 // Lineage describes what can be recovered from the files of one lineage in one location.

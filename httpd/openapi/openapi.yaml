@@ -1068,6 +1068,7 @@ paths:
                           type: array
                           description: The first eight digits of the SHA-256 hash of each line with a key. The first key encrypts.
                           items: {type: string}
+                        wrong_keys: {type: boolean, description: "Set if the member could not continue the backup, because its keys are missing or do not match."}
                   warnings: {type: array, description: The members whose snapshots are missing., items: {type: string}}
                   failed: {type: boolean, description: "Set if the lists show nothing about the backup, not even that it is empty."}
         default: {$ref: "#/components/responses/V2Error"}

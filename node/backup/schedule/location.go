@@ -143,17 +143,27 @@ func (s *Schedule) checkListing(ctx context.Context, storage backup.Storage, fil
 // compareNewestLog stops the backup if the newest intact log file has an entry that differs from this member's. Indices alone do
 // not reveal a copy of a quiet cluster, because a start adds a few entries. Compacted entries and unreadable files prove nothing.
 func (s *Schedule) compareNewestLog(ctx context.Context, storage backup.Storage, logs []replay.LogFile) error {
-	log := s.replica.AppliedLog()
 	for _, file := range slices.Backward(logs) {
-		err := replay.CompareLog(ctx, storage, file, log.Lineage, log.Entry)
-		if errors.Is(err, replay.ErrDiverged) {
-			return s.stop(ctx, "this cluster has other entries than "+file.Name())
+		err := s.compareLog(ctx, storage, file)
+		if errors.Is(err, ErrLocationAhead) {
+			return err
 		}
 		if !errors.Is(err, replay.ErrDamaged) {
 			break
 		}
 	}
 	return nil
+}
+
+// compareLog verifies a log file, and stops the backup if one of its entries differs from this member's. The error is
+// ErrLocationAhead, or an error of [replay.VerifyLog].
+func (s *Schedule) compareLog(ctx context.Context, storage backup.Storage, file replay.LogFile) error {
+	log := s.replica.AppliedLog()
+	err := replay.CompareLog(ctx, storage, file, log.Lineage, log.Entry)
+	if errors.Is(err, replay.ErrDiverged) {
+		return s.stop(ctx, "this cluster has other entries than "+file.Name())
+	}
+	return err
 }
 
 // stop stops the backup because of a file that this cluster cannot have written, and returns ErrLocationAhead.

@@ -608,8 +608,12 @@ func (s *Schedule) List(ctx context.Context, q replica.ListingQuery) (replica.Li
 	if q.WithLog {
 		catalog, err := s.catalog(ctx, replay.List)
 		for _, l := range catalog {
+			ranges := l.Ranges()
+			for i := range ranges {
+				ranges[i].AwaitsLog = ranges[i].AwaitsLog && s.cfg.LogInterval > 0
+			}
 			listing.Lineages = append(listing.Lineages, replica.ListedLineage{
-				Backup:  replay.Summarize(l.Name, l.Ranges(), l.End(), MaxListed),
+				Backup:  replay.Summarize(l.Name, ranges, l.End(), MaxListed),
 				Nearest: l.Nearest(q.Target),
 			})
 		}
@@ -617,6 +621,9 @@ func (s *Schedule) List(ctx context.Context, q replica.ListingQuery) (replica.Li
 	}
 	keys, _ := s.keys() // a listing needs none, and monitorAccess reports the error
 	listing.Keys = keys.IDs()
+	if err := s.accessErr.Load(); err != nil {
+		listing.WrongKeys = errors.Is(*err, ErrKeys)
+	}
 	catalog, err := s.catalog(ctx, replay.ListSnapshots)
 	for _, l := range catalog {
 		for _, snapshot := range l.Snapshots[max(len(l.Snapshots)-MaxListed, 0):] {

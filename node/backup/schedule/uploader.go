@@ -299,12 +299,14 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 }
 
 // dropDamagedEnd removes damaged log files from the end of a listing. The writer of the last file may have failed before
-// it could read the file back.
+// it could read the file back. It also compares the last file, because checkListing continues if it cannot read that.
 func (u *uploader) dropDamagedEnd(ctx context.Context, files *replay.Lineage) error {
 	last := len(files.Logs) - 1
 	for i, file := range slices.Backward(files.Logs) {
-		err := replay.VerifyLog(ctx, u.storage, file, u.schedule.replica.Identity().Lineage)
+		err := u.schedule.compareLog(ctx, u.storage, file)
 		switch {
+		case errors.Is(err, ErrLocationAhead):
+			return err
 		case errors.Is(err, replay.ErrDamaged) || errors.Is(err, fs.ErrNotExist):
 			files.Logs = files.Logs[:i]
 		case i == last && errors.As(err, new(replay.KeyError)):

@@ -43,6 +43,8 @@ type Listing struct {
 	Lineages  []ListedLineage
 	// Keys is the result of [replay.Keys.IDs] for the member's key file. It is empty if that cannot be read.
 	Keys []string `json:",omitempty"`
+	// WrongKeys is set if the member has found that its keys, or the lack of them, do not match the backup.
+	WrongKeys bool `json:",omitempty"`
 }
 
 // ListedLineage describes the files of one lineage in a [Listing].

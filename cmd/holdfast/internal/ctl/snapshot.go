@@ -344,7 +344,8 @@ func snapshotListCommand() *cli.Command {
 			"LOCATION is read directly, which works without a running cluster. The oldest snapshot comes first.\n\n" +
 			"The list ends with the ranges that \"holdfast snapshot save --from\" can recover. It is based on the\n" +
 			"names of the files, and does not verify them. In a gap, the log was off, has expired or is missing.\n" +
-			"A log that is \"not uploaded\" ends before a newer snapshot; a running cluster uploads it within seconds.\n\n" +
+			"A log that is \"not uploaded\" ends before a newer snapshot. A running cluster uploads it within seconds;\n" +
+			"if the cluster is lost or its log is off, that part cannot be recovered either.\n\n" +
 			"The list also shows whether the backup is encrypted. A key is identified by the first eight digits of\n" +
 			"the SHA-256 hash of its line in the key file. With LOCATION, that requires --snapshot-key-file.\n\n" +
 			"A lineage that is marked \"other\" is from before a recovery or an offline restore, or from another\n" +

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,7 +172,7 @@ func describeEncryption(members []inspect.BackupMember) (text string) {
 		first := members[0]
 		var names []string
 		members = slices.DeleteFunc(slices.Clone(members), func(m inspect.BackupMember) bool {
-			same := m.Encrypted == first.Encrypted && slices.Equal(m.Keys, first.Keys)
+			same := m.Encrypted == first.Encrypted && slices.Equal(m.Keys, first.Keys) && m.WrongKeys == first.WrongKeys
 			if same {
 				names = append(names, m.Name)
 			}
@@ -179,6 +180,9 @@ func describeEncryption(members []inspect.BackupMember) (text string) {
 		})
 		state := "is not encrypted"
 		switch {
+		case first.WrongKeys:
+			keys := cmp.Or(strings.Join(first.Keys, ", "), "none")
+			state = fmt.Sprintf(`is blocked by a missing or wrong key (keys: %s); see "holdfast status"`, keys)
 		case len(first.Keys) > 1:
 			state = fmt.Sprintf("is encrypted with key %s (other keys: %s)", first.Keys[0], strings.Join(first.Keys[1:], ", "))
 		case len(first.Keys) == 1:

@@ -131,9 +131,11 @@ interface BackupMember {
   name: string;
   encrypted: boolean;
   keys?: string[];
+  wrong_keys?: boolean;
 }
 
-function describeKeys({ encrypted, keys = [] }: BackupMember) {
+function describeKeys({ encrypted, keys = [], wrong_keys }: BackupMember) {
+  if (wrong_keys) return `blocked by a missing or wrong key (keys: ${keys.join(", ") || "none"})`;
   const [first, ...others] = keys;
   if (!first) return encrypted ? "encrypted, but the key is unknown" : "not encrypted";
   return `encrypted with key ${first}${others.length > 0 ? ` (other keys: ${others.join(", ")})` : ""}`;
