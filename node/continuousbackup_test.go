@@ -1016,7 +1016,10 @@ func TestFollowerWithWrongKeyIsReported(t *testing.T) {
 				for _, listed := range follower.Member().ListSaved(t.Context(), replay.Target{}).Members {
 					assert.Equal(t, listed.Name == follower.Config.Name, listed.WrongKeys, listed.Name)
 				}
+				before := c.causes()
 				c.requireRunning()
+				time.Sleep(15 * time.Second)
+				assert.Equal(t, before, c.causes(), "new files do not change the warning")
 
 				correct, err := os.ReadFile(files[c.Leader()].path)
 				require.NoError(t, err)

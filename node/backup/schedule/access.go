@@ -44,7 +44,11 @@ func (s *Schedule) monitorAccess(ctx context.Context) {
 			s.accessErr.Store(nil)
 			s.cfg.Log.Recovered(problem, "this member can read the backup in "+s.cfg.Location+" again")
 		case !succeeded && ctx.Err() == nil: // one failure after a success may be a short outage, or a key file that is being copied
-			s.accessErr.Store(&err)
+			// A key error names one of the newest files, so it would look like a new problem after every upload.
+			cause, isKeyError := errors.AsType[replay.KeyError](err)
+			if previous := s.accessErr.Load(); previous == nil || !isKeyError || !errors.Is(*previous, cause) {
+				s.accessErr.Store(&err)
+			}
 			s.cfg.Log.WarnRecurring(problem, err)
 		}
 		succeeded = err == nil

@@ -55,5 +55,5 @@ func (s *Schedule) explainKeys(err error) error {
 	if keys, _ := s.keys(); keys.Path() != "" { // an error of the file is reported at the next attempt
 		file = " (" + keys.Path() + ")"
 	}
-	return fmt.Errorf("%w; %w%s, or use a new --snapshot-location if it is correct", err, ErrKeys, file)
+	return fmt.Errorf("%w; %w%s, or use a new --snapshot-location to start over with this setting", err, ErrKeys, file)
 }

@@ -43,7 +43,7 @@ func describeRecoverable(heading string, b health.Backup) string {
 	}
 	lines := describeRanges(b.Lineage, ranges, replay.Point(b.End))
 	if lines == "" {
-		lines = "The leader has not found a snapshot yet; see \"holdfast snapshot list\".\n"
+		lines = "The leader has not reported any files yet; see \"holdfast snapshot list\".\n"
 	}
 	return "\n" + heading + ":\n" + lines
 }
