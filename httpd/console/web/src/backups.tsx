@@ -250,6 +250,12 @@ function ScheduledSnapshots() {
         <p class="muted">
           To rebuild a snapshot of any recoverable moment, set <code>--at</code> to a revision or a time, and run the command on a machine that can read the
           location. Then restore the snapshot, or copy keys from it with <code>holdfast import</code>.
+          {data?.members?.some((member) => member.encrypted) && (
+            <>
+              {" "}
+              The commands need the backup’s key, so add <code>--snapshot-key-file</code>.
+            </>
+          )}
         </p>
       )}
       {[...lineages].reverse().map((saved) => (

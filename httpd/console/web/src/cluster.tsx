@@ -136,7 +136,7 @@ function Figures({ nodes }: { nodes?: Node[] }) {
   const { caller, ...overview } = useOverview();
   const store = overview.store!;
   const backups = [
-    ["Continuous backup", store.recoverable_until],
+    ["Newest change in the continuous backup", store.recoverable_until],
     ["Scheduled snapshot", store.last_snapshot],
     ["Table backup", store.last_backup],
   ];
@@ -154,7 +154,7 @@ function Figures({ nodes }: { nodes?: Node[] }) {
       </Figure>
       {store.backup_end_unknown ? (
         <Figure label="Last backup" value="Unknown">
-          No leader reports the end of the backup. {caller.root && <a href="#/operations/backups">List its files</a>}
+          Only a working leader reports this. {caller.root && <a href="#/operations/backups">List the backup</a>}
         </Figure>
       ) : (
         <Figure label="Last backup" value={lastBackup ? <Time at={lastBackup} /> : "None"}>
@@ -174,7 +174,7 @@ export const MemberName = ({ member }: { member: Member }) => (
 );
 
 export const MemberRole = ({ member }: { member: Member }) =>
-  member.leader ? <Badge tone="accent">Leader</Badge> : <>{!member.voter ? "Learner" : member.state === "unknown" ? "Voter" : "Follower"}</>;
+  member.leader ? <Badge tone="accent">Leader</Badge> : <>{!member.voter ? "Learner" : ["unknown", "failed"].includes(member.state) ? "Voter" : "Follower"}</>;
 
 export function MemberState({ member }: { member: Member }) {
   const states = { alive: ["good", "Up"], lagging: ["warning", "Lagging"], failed: ["bad", "Unreachable"], unknown: ["neutral", "Unknown"] } as const;

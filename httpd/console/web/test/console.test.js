@@ -631,7 +631,7 @@ test("a lost quorum and a lost connection say what to do", async () => {
   process.kill(members.find((m) => m !== served && states.some((s) => s.name === m.name && s.state !== "failed")).pid, "SIGKILL");
   await see("The cluster has no leader");
   await see("holdfast recover");
-  await see("No leader reports the end of the backup");
+  await see("Only a working leader reports this");
   await see("This member has had no leader for");
   process.kill(served.pid, "SIGKILL");
   await see(`Lost the connection to ${served.name}.`);
