@@ -55,11 +55,15 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 	return keys
 }
 
+// requiresPeerKey reports whether every peer must present an --encrypt key, and therefore uses TLS.
+func (o *Options) requiresPeerKey() bool {
+	return len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
+}
+
 // peerPortIsOpen reports whether the peer port accepts nodes that present neither a certificate nor a key.
 func (o *Options) peerPortIsOpen() bool {
-	hasKey := len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
 	verifiesCertificates := o.PeerTLSUse == peerTLSRequire && !o.PeerTLS.SelfSigned
-	return !hasKey && !verifiesCertificates
+	return !o.requiresPeerKey() && !verifiesCertificates
 }
 
 // withSecret wraps network so that peers must authenticate with the --encrypt key.

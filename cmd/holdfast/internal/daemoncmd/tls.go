@@ -234,13 +234,13 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 		log.Warnf("--cert-file is set, but no client URL uses TLS; use https:// in --listen-client-urls")
 	}
 	urls := o.ListenClientURLs
-	if o.PeerTLSUse == "" {
+	if o.PeerTLSUse == "" && !o.requiresPeerKey() {
 		urls = slices.Concat(urls, o.ListenPeerURLs)
 	}
-	mayReplicateInPlaintext := o.PeerTLSUse != peerTLSRequire && o.Mode != node.ModeClient
+	mayReplicateInPlaintext := o.PeerTLSUse != peerTLSRequire && !o.requiresPeerKey() && o.Mode != node.ModeClient
 	if mayReplicateInPlaintext && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
-			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/guides/tls.md)")
+			"use --encrypt or peer certificates (see docs/guides/tls.md)")
 	}
 
 	// Warn only about the first exposed URL.
