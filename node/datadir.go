@@ -86,3 +86,8 @@ func OpenRecovery(ctx context.Context, dir string, network transport.Network, lo
 func OpenSalvage(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
 	return cluster.OpenSalvage(ctx, dir, network, log)
 }
+
+// SetAside moves the data of a stopped member to a subdirectory of dir, and returns that subdirectory, or "" if dir holds no
+// member. The node can then join a recovered cluster, and [OpenRecovery] still finds the data. The error may wrap ErrInUse or
+// ErrDamaged.
+func SetAside(dir string) (string, error) { return datadir.SetAsideStopped(dir) }

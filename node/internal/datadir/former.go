@@ -99,6 +99,23 @@ func SetAside(dir string) (former string, err error) {
 	return former, errors.Join(durable.SyncDir(former), durable.MkdirAll(current))
 }
 
+// SetAsideStopped locks dir and applies [SetAside] to the stopped member in it. It changes nothing and returns "" if dir holds
+// no member. The error may wrap ErrInUse or ErrDamaged.
+func SetAsideStopped(dir string) (former string, err error) {
+	if _, err := Check(dir); err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(dir); err != nil || !HasMember(dir) {
+		return "", err
+	}
+	d := New(dir)
+	if err := d.Lock(); err != nil {
+		return "", err
+	}
+	former, err = SetAside(dir)
+	return former, errors.Join(err, d.Close())
+}
+
 // unusedFormerDir returns a subdirectory of dir that is named after the lineage and holds no member's data. If
 // necessary, it appends "-2", "-3" and so on to the name.
 func unusedFormerDir(dir string, lineage kernel.Lineage) string {

@@ -24,7 +24,8 @@ func recoverCommand() *cli.Command {
 		Name: "recover", Category: cmdline.CategoryBackup,
 		Usage: "rebuild a cluster from one member after losing quorum",
 		Description: "Run this command on a stopped surviving member. It creates a single-member cluster from\n" +
-			"all entries in that member's log. The other members cannot rejoin with their old data.\n" +
+			"all entries in that member's log. The other members cannot rejoin with their old data,\n" +
+			"so stop them too, and run the command with --set-aside on each.\n" +
 			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
 			"run the command on each member and decline the prompt.\n\n" +
 			"If the member's files are damaged and no other member has the data, --salvage keeps\n" +
@@ -38,6 +39,7 @@ func recoverCommand() *cli.Command {
 				Sources: daemoncmd.EnvSources("data-dir"),
 			},
 			&cli.BoolFlag{Name: "salvage", Usage: "accept damaged files, and discard the writes after the damage", Local: true},
+			&cli.BoolFlag{Name: "set-aside", Usage: "instead of recovering this member, move its data to a subdirectory", Local: true},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
 		}, daemoncmd.PeerFlags()...),
 		Action: recoverMember,
@@ -64,6 +66,9 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if !cmd.IsSet("data-dir") && len(candidates) > 0 {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
 			strings.Join(candidates, ", "))
+	}
+	if cmd.Bool("set-aside") {
+		return setMemberAside(ctx, cmd, dir)
 	}
 	open := node.OpenRecovery
 	command := "holdfast recover"
@@ -102,6 +107,28 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	return write(out, fmt.Appendf(preserved,
 		"Recovered. Start a copy with its own --initial-advertise-peer-urls and --snapshot-location.\n"+
 			"Only if this is not a copy, start the member with its previous flags, or with: holdfast agent --data-dir %s\n", render.ShellWord(dir)))
+}
+
+// setMemberAside implements "holdfast recover --set-aside".
+func setMemberAside(ctx context.Context, cmd *cli.Command, dir string) error {
+	if cmd.Bool("salvage") {
+		return program.Usage(cmd, "--salvage cannot be combined with --set-aside")
+	}
+	if !cmd.Bool("yes") {
+		if err := confirm(ctx, cmd, "Set this member's data aside? It can then only join a cluster as a new member.",
+			"holdfast recover --set-aside --yes --data-dir "+render.ShellWord(dir)); err != nil {
+			return fmt.Errorf("recover: %s: %w", dir, err)
+		}
+	}
+	former, err := node.SetAside(dir)
+	if err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	out := cmd.Root().Writer
+	if former == "" {
+		return write(out, fmt.Appendf(nil, "%s holds no member, so there is nothing to set aside.\n", dir))
+	}
+	return write(out, fmt.Appendf(nil, "Moved the member's data to %s. Delete it when you no longer need it.\n", former))
 }
 
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.
