@@ -37,6 +37,10 @@ type Config struct {
 	LoginTimeout time.Duration
 	// BcryptCost is the cost of the password hashes that this node creates; see [auth.NewChecker]. Zero selects the default.
 	BcryptCost int
+	// InitialRootPassword, if not empty, is root's password in a new cluster, of at most [auth.MaxPasswordBytes]. If all initial
+	// members have it, authentication is enabled before any of them serves a client. It never changes an existing or restored
+	// cluster. It is also the default of Config.JoinCredential.
+	InitialRootPassword string
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int
 }

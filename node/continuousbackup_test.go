@@ -176,6 +176,29 @@ func (c *backedUpCluster) requireBackup(revision int64, gaps int) {
 	require.Equal(c.t, gaps, found, "gaps")
 }
 
+func TestCheckNoBackup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newBackedUp(t, 1, time.Hour, t.TempDir())
+		check := func() error { return c.Nodes[0].Config.Schedule.CheckNoBackup(t.Context()) }
+		require.NoError(t, os.WriteFile(filepath.Join(c.dir, "notes.txt"), nil, 0o600))
+		require.NoError(t, check())
+		for _, fault := range []*atomic.Bool{&c.fails, &c.failsToList} {
+			fault.Store(true)
+			require.ErrorContains(t, check(), "cannot check whether "+c.dir+" holds a backup")
+			fault.Store(false)
+		}
+
+		c.Start()
+		c.write(10, 2*logInterval)
+		c.Nodes[0].Stop()
+		require.ErrorContains(t, check(), "holds the backup of an earlier cluster")
+		for _, snapshot := range c.files("*.snap") {
+			require.NoError(t, os.Remove(snapshot))
+		}
+		require.ErrorContains(t, check(), "holds the backup of an earlier cluster", "the log files remain")
+	})
+}
+
 func TestBackupContinuesAcrossLeadersAndEndsWithLastWrite(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startBackedUp(t, 3, time.Hour)

@@ -3,13 +3,17 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/fair"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/bootstrap"
 	"holdfast/node/health"
@@ -112,6 +116,16 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg.Replica.Backup = n.backupStatus
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
+	if schedule := &n.cfg.Schedule; schedule.Location != "" && schedule.Dir == "" {
+		cfg.CheckNoBackup = schedule.CheckNoBackup // a directory often holds the backup of an earlier trial
+	}
+	if password := n.cfg.InitialRootPassword; password != "" {
+		if cfg.InitialRootHash, err = n.passwords.Hash(password, fair.Client{}); err != nil {
+			return fmt.Errorf("initial root password: %w", err)
+		}
+		basic := "Basic " + base64.StdEncoding.EncodeToString([]byte(access.RootName+":"+password))
+		cfg.JoinCredential.Authorization = cmp.Or(cfg.JoinCredential.Authorization, basic)
+	}
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) || errors.Is(err, ErrSuperseded) { // shut down gracefully
 			n.finish(err)

@@ -216,9 +216,14 @@ func (b *Bootstrap) conflict(state State) ConflictError {
 		"; a bootstrap can start only in the idle or error state")
 }
 
-// checkJoinList prevents a server that was started with a join list from creating a second cluster.
-func (b *Bootstrap) checkJoinList(action string) error {
-	if action != JoinCluster && b.manager.JoinsAtStart() && b.manager.Member() == nil {
+// checkFlags returns an error if the server's flags do not allow it to create or recover a cluster on request.
+func (b *Bootstrap) checkFlags(action string) error {
+	switch {
+	case action == JoinCluster:
+	case b.manager.HasInitialRootPassword():
+		return ConflictError("this server has --initial-root-password-file, so an unauthenticated request cannot choose the " +
+			"administrator of its cluster; restart it without that flag, or create the cluster with --bootstrap-expect")
+	case b.manager.JoinsAtStart() && b.manager.Member() == nil: // it would create a second cluster
 		return ConflictError(
 			"this server is already configured to join a cluster; restart it without --join and --retry-join")
 	}
@@ -231,7 +236,7 @@ type Parser func() (*Request, []Warning, *Problem)
 // Start starts an action in the background. The error is a ConflictError, or the *Problem of an invalid request, which
 // also becomes the status.
 func (b *Bootstrap) Start(action string, parse Parser) error {
-	if err := b.checkJoinList(action); err != nil {
+	if err := b.checkFlags(action); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -259,7 +264,7 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 // Validate runs the checks of an action without changing anything. If one fails, the state in the result is Failed. The
 // error is a ConflictError or ErrValidating.
 func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
-	if err := b.checkJoinList(action); err != nil {
+	if err := b.checkFlags(action); err != nil {
 		return Status{}, err
 	}
 	if state := b.Status().State; state.Active() {

@@ -40,7 +40,7 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	}
 	switch {
 	case errors.Is(storeErr, errNoState):
-		return "", reject(Unavailable,
+		return "", reject(NotFound, // a server without a cluster must be able to use a bucket whose credentials are partly optional
 			"secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
 	case errors.Is(storeErr, errNotStored):

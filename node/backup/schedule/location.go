@@ -18,6 +18,28 @@ import (
 var ErrLocationAhead = errors.New("the location has writes that this cluster never had, so a cluster was cloned or " +
 	"its disks were rolled back; restart every member of this cluster with a new --snapshot-location, and keep the old files")
 
+// CheckNoBackup lists a bucket, and returns an error with advice for the operator if that fails or finds a backup of any cluster.
+// It needs no member and no keys.
+func (c *Config) CheckNoBackup(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	defer cancel()
+	var catalog replay.Catalog
+	storage, err := c.Open(ctx, "" /* writer */)
+	if err == nil {
+		catalog, err = replay.ListSnapshots(ctx, storage)
+		err = errors.Join(err, storage.Close())
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("cannot check whether %s holds a backup: %w; the bucket must exist, and its credentials must be in this server's environment",
+			c.Location, err)
+	case len(catalog) > 0:
+		return fmt.Errorf("%s holds the backup of an earlier cluster; start that cluster's members if they still have their data, or else restore the backup "+
+			"(see docs/guides/disaster.md); for a new, empty cluster, use another --snapshot-location", c.Location)
+	}
+	return nil
+}
+
 // Stopped reports whether any member has found this member's location to be ahead of the cluster. The schedule then neither
 // writes nor deletes files there, even after the cluster has reached a higher log index.
 func (s *Schedule) Stopped() bool { return s.foundAhead.Load() || s.isStopRecorded() }

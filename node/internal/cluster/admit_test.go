@@ -520,3 +520,22 @@ func TestDescribeClusterWithoutQuorumReturnsNotReady(t *testing.T) {
 		require.ErrorIs(t, err, errNotReady)
 	})
 }
+
+// A password that was changed after the server was configured costs the cluster little, and does not delay "member add".
+func TestRejectedJoinCredentialIsRarelyRepeated(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		a := c.first("a")
+		presented := a.enableAuth()
+		b := c.start("b", joining("a:2380", Credential{Authorization: "Bearer stale"}))
+		time.Sleep(6*reconnectInterval + reconnectInterval/2)
+		require.InDelta(t, 7, len(presented.all()), 1)
+		require.Equal(t, 1, b.log.count("rejected the credentials"))
+
+		before := len(presented.all())
+		added := kernel.Member{ID: NewMemberID(), PeerURLs: []string{"http://b:2380"}}
+		require.NoError(t, a.Member().changeMembers(t.Context(), rootCaller, &kernel.AddMember{Member: added}))
+		b.waitForVoters(2)
+		require.Equal(t, added.ID, b.Member().ID())
+		require.Len(t, presented.all(), before)
+	})
+}

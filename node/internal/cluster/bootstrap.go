@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
+	"holdfast/node/internal/wait"
 )
 
 // This file implements --bootstrap-expect. It queries the other nodes, and package formation decides.
@@ -28,6 +30,7 @@ func (mgr *Manager) expectServers(responses *queryResult, gossiped []Node) {
 	}
 	survey := newSurvey(responses, gossiped)
 	survey.Cluster = cmp.Or(mgr.tracker.view.Load().cluster, mgr.querier.contacts.anyCluster())
+	survey.Backup = mgr.backupErr()
 	hasQuorum, chosen := mgr.bootstrapper.Step(survey, mgr.cfg.BootstrapExpect)
 	if chosen {
 		mgr.startAsInitialMember()
@@ -35,6 +38,36 @@ func (mgr *Manager) expectServers(responses *queryResult, gossiped []Node) {
 	if hasQuorum {
 		mgr.wake() // poll again soon
 	}
+}
+
+// checksBackup reports whether --bootstrap-expect depends on Config.CheckNoBackup.
+func (mgr *Manager) checksBackup() bool {
+	return mgr.cfg.CheckNoBackup != nil && mgr.cfg.BootstrapExpect > 1
+}
+
+// monitorBackup calls Config.CheckNoBackup until this server has an identity. It runs in the background, because a bucket that
+// does not respond must not delay a join.
+func (mgr *Manager) monitorBackup(ctx context.Context) {
+	for !mgr.claimed.Load() {
+		err := mgr.cfg.CheckNoBackup(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		mgr.backupCheck.Store(&err)
+		mgr.wake()
+		wait.Sleep(ctx, reconnectInterval)
+	}
+}
+
+// backupErr returns the value for [formation.Survey.Backup].
+func (mgr *Manager) backupErr() error {
+	if !mgr.checksBackup() {
+		return nil
+	}
+	if err := mgr.backupCheck.Load(); err != nil {
+		return *err
+	}
+	return formation.ErrListing
 }
 
 // startAsInitialMember sends this server's identity to Wait, which starts the member. It returns false if the server is

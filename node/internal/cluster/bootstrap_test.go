@@ -2,13 +2,16 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 
 	"github.com/stretchr/testify/require"
 )
@@ -303,5 +306,104 @@ func TestBootstrapWaitsForSilentJoinAddress(t *testing.T) {
 			require.NoError(t, mgr.Close())
 		}
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
+
+// fakeBucket implements Config.CheckNoBackup with a result that a test can change.
+type fakeBucket struct{ err atomic.Pointer[error] }
+
+var (
+	errHoldsBackup = errors.New("the bucket holds a backup")
+	errHangs       = errors.New("the listing does not return")
+)
+
+func bucketWith(err error) *fakeBucket {
+	b := new(fakeBucket)
+	b.set(err)
+	return b
+}
+
+func (b *fakeBucket) set(err error) { b.err.Store(&err) }
+
+// expecting is like the function of the same name, for a server that has the bucket.
+func (b *fakeBucket) expecting(count int, join ...string) func(*Config) {
+	return func(cfg *Config) {
+		expecting(count, join...)(cfg)
+		cfg.CheckNoBackup = func(ctx context.Context) error {
+			if errors.Is(*b.err.Load(), errHangs) {
+				<-ctx.Done()
+			}
+			return *b.err.Load()
+		}
+	}
+}
+
+func TestBootstrapExpectWaitsWhileBucketHoldsBackup(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		bucket := bucketWith(errHoldsBackup)
+		a := c.start("a", bucket.expecting(2, "a:2380", "b:2380"))
+		time.Sleep(time.Minute)
+		require.False(t, a.log.contains(errHoldsBackup.Error()), "the other server may still have its data")
+		require.Equal(t, NoCluster, a.UnavailableReason())
+
+		b := c.start("b", expecting(2, "a:2380", "b:2380")) // one server with the location is enough
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, a.log.count(errHoldsBackup.Error()))
+		require.Equal(t, blockedByBackup, a.UnavailableReason())
+		require.Nil(t, a.Member())
+		require.Nil(t, b.Member())
+
+		bucket.set(nil)
+		a.waitForVoters(2)
+	})
+}
+
+func TestBootstrapExpectWaitsForFirstListing(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		bucket := bucketWith(errHangs)
+		a := c.start("a", bucket.expecting(2, "b:2380"))
+		c.start("b", bucket.expecting(2, "a:2380"))
+		time.Sleep(time.Minute)
+		require.Nil(t, a.Member())
+		require.True(t, a.log.contains(formation.ErrListing.Error()))
+	})
+}
+
+func TestBucketDelaysOnlyNewClusterOfSeveralServers(t *testing.T) {
+	for _, err := range []error{errHoldsBackup, errHangs} {
+		runTest(t, func(t *testing.T, c *fixture) {
+			bucket := bucketWith(err)
+			a := c.start("a", bucket.expecting(1))
+			a.waitForVoters(1)
+			c.start("b", bucket.expecting(3, "a:2380")).waitForVoters(2)
+			a.end()
+			c.start("a", bucket.expecting(3)).waitForVoters(2)
+			c.start("d", func(cfg *Config) {
+				bucket.expecting(0)(cfg)
+				cfg.Bootstrap = true
+			}).waitForVoters(1)
+		})
+	}
+}
+
+// A server that restarts after it has accepted a configuration may find the backup of its own cluster.
+func TestServerThatHasAcceptedConfigurationIgnoresBucket(t *testing.T) {
+	runTest(t, func(t *testing.T, c *fixture) {
+		var stalled []*Manager
+		for name, other := range map[string]string{"a": "b:2380", "b": "a:2380"} {
+			cfg := c.config(name)
+			expecting(2, other)(&cfg)
+			mgr, err := StartManager(t.Context(), cfg) // without Wait, it never starts its member
+			require.NoError(t, err)
+			stalled = append(stalled, mgr)
+		}
+		eventually(t, "a configuration", func() bool {
+			return stalled[0].bootstrapper.Acceptor().Voters != nil && stalled[1].bootstrapper.Acceptor().Voters != nil
+		})
+		require.NoError(t, errors.Join(stalled[0].Close(), stalled[1].Close()))
+
+		bucket := bucketWith(errHoldsBackup)
+		c.start("a", bucket.expecting(2, "b:2380"))
+		c.start("b", bucket.expecting(2, "a:2380")).waitForVoters(2)
 	})
 }

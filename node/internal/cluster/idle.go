@@ -37,7 +37,6 @@ func (mgr *Manager) requestAdmission(ctx context.Context, addr string, credentia
 	useJoinList := addr == ""
 	if useJoinList {
 		entries = mgr.cfg.joinList()
-		credential = mgr.cfg.JoinCredential
 	}
 
 	// While this server awaits consent, addr may come from an unauthenticated caller, so it is not trusted.
@@ -240,8 +239,16 @@ func (mgr *Manager) becomeMember(id datadir.Identity) (*Member, error) {
 	return member, nil
 }
 
+// HasInitialRootPassword reports whether Config.InitialRootHash is set.
+func (mgr *Manager) HasInitialRootPassword() bool { return mgr.cfg.InitialRootHash != "" }
+
 // NoCluster is the error message that an idle server returns for requests that need a cluster.
 const NoCluster = "not part of a cluster; see docs/reference/consul.md"
+
+// blockedByBackup replaces NoCluster while --bootstrap-expect waits because of the backup. Anyone can read it, so it omits the
+// location.
+const blockedByBackup = "not part of a cluster, and not creating one, because the backup location holds a backup or cannot be listed; " +
+	"see this server's log"
 
 // IdleAccess returns the users and roles that protect an idle server. A new server has none, so
 // authentication is off. A server that has left a cluster still holds its data and is protected by its users.

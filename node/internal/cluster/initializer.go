@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
@@ -40,7 +42,8 @@ type initializer struct {
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
 //     of the initial configuration. A restored cluster has its members already.
 //  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
-//  3. The leader sets the cluster version.
+//  3. If it has Config.InitialRootHash, the leader creates root and enables authentication, unless the cluster was restored.
+//  4. The leader sets the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
 // first client write gets index 4, as in etcd.
@@ -48,6 +51,7 @@ type initializer struct {
 // After an upgrade, setUp keeps running until the cluster reaches this build's feature level.
 func (in *initializer) setUp(ctx context.Context) {
 	loggedRename := false
+	checkAuth := sync.OnceFunc(in.warnIfOpen)
 	for ctx.Err() == nil {
 		next := in.nextCommand(ctx)
 		if next == nil {
@@ -55,6 +59,7 @@ func (in *initializer) setUp(ctx context.Context) {
 				wait.Sleep(ctx, retryPause)
 				continue
 			}
+			checkAuth()
 			if in.replica.FeatureLevel() >= kernel.BuildFeatureLevel {
 				return
 			}
@@ -143,10 +148,34 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
 	}
 
-	if isLeader && creating {
-		return &kernel.SetClusterVersion{Version: apiVersion}
+	if !isLeader || !creating {
+		return nil
 	}
-	return nil
+	if command := in.enableAuthCommand(); command != nil {
+		return command
+	}
+	return &kernel.SetClusterVersion{Version: apiVersion}
+}
+
+// enableAuthCommand returns the command that creates root and enables authentication in a cluster that is being created, or
+// nil. The command is conditional on the revision of the users, so a delayed copy of it changes nothing.
+func (in *initializer) enableAuthCommand() kernel.Command {
+	current := in.replica.Access()
+	// A restored cluster has no version either. Its leader was restored too, because no member can be added until then.
+	if in.cfg.InitialRootHash == "" || current.Enabled || in.identity.Get().Restored {
+		return nil
+	}
+	next := current.WithUser(access.User{Name: access.RootName, Password: in.cfg.InitialRootHash, Roles: []string{access.RootName}})
+	next.Enabled = true
+	return kernel.NewReplaceAccess(next)
+}
+
+// warnIfOpen logs a warning if the cluster does not require authentication, despite Config.InitialRootHash.
+func (in *initializer) warnIfOpen() {
+	if in.cfg.InitialRootHash != "" && !in.replica.Access().Enabled {
+		in.cfg.Log.Warnf("authentication is disabled, so every client has full access; --initial-root-password-file does not change " +
+			"an existing or restored cluster; run 'holdfast user add root' and 'holdfast auth enable' (see docs/guides/security.md)")
+	}
 }
 
 // membersCommand returns the leader's next command to raise the feature level or add an initial member, or nil if there

@@ -41,6 +41,8 @@ type Manager struct {
 	// formerID is the ID from an unfinished join at a previous address, or 0.
 	formerID  uint64
 	contacted atomic.Bool // a node has responded at an address that the operator specified
+	// backupCheck is the last result of Config.CheckNoBackup, or nil before the first.
+	backupCheck atomic.Pointer[error]
 
 	changed  chan struct{}         // signaled when the node list changes
 	admitted chan datadir.Identity // passes an idle server's new identity to Wait; buffered, sent on at most once
@@ -144,6 +146,9 @@ func (mgr *Manager) start(ctx context.Context) error {
 		return nil
 	}
 
+	if mgr.Member() == nil && mgr.checksBackup() {
+		mgr.wg.Go(func() { mgr.monitorBackup(mgr.background) })
+	}
 	if err := mgr.joinAtStart(ctx); err != nil {
 		return err
 	}

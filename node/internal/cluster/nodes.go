@@ -102,6 +102,9 @@ func (mgr *Manager) UnavailableReason() string {
 	if mgr.cfg.Mode == Client {
 		return noServers
 	}
+	if mgr.bootstrapper.WaitsForBackup() && mgr.tracker.view.Load().cluster == 0 {
+		return blockedByBackup
+	}
 	return NoCluster
 }
 
@@ -116,7 +119,7 @@ func (mgr *Manager) Health() health.Report {
 	if mgr.cfg.Mode == Client {
 		return mgr.tracker.clientHealth()
 	}
-	return health.UnknownReport(NoCluster)
+	return health.UnknownReport(mgr.UnavailableReason())
 }
 
 // FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is

@@ -39,6 +39,9 @@ type reconciler struct {
 	rejection   string // last reason why this idle server was not admitted
 	rejections  int    // consecutive rejections for that reason
 	loggedAlone bool   // the "no known peers" message has been logged
+	// credentialErr is the last rejection of Config.JoinCredential, and credentialErrAt is its time.
+	credentialErr   error
+	credentialErrAt time.Time
 
 	// Used once the node is a member.
 	leader            uint64               // last logged leader
@@ -102,7 +105,12 @@ func (r *reconciler) findCluster(ctx context.Context) (retrySoon bool) {
 	mgr.mu.Lock()
 	through, credential := mgr.entry.Through, mgr.entry.Credential
 	mgr.mu.Unlock()
-	err := mgr.requestAdmission(ctx, through, credential)
+	var err error
+	if through != "" {
+		err = mgr.requestAdmission(ctx, through, credential)
+	} else {
+		err = r.requestThroughJoinList(ctx)
+	}
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
 		return false
 	}
@@ -116,6 +124,25 @@ func (r *reconciler) findCluster(ctx context.Context) (retrySoon bool) {
 		mgr.warnf("this server is not a member yet: %v", err)
 	}
 	return r.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
+}
+
+// requestThroughJoinList requests admission with Config.JoinCredential. Each check of a wrong password occupies the queue that
+// logins use, so a rejected credential is presented only once per reconnectInterval. The requests in between succeed as soon as
+// "member add" has authorized this server.
+func (r *reconciler) requestThroughJoinList(ctx context.Context) error {
+	if r.credentialErr != nil && time.Since(r.credentialErrAt) < reconnectInterval {
+		err := r.mgr.requestAdmission(ctx, "" /* addr */, Credential{})
+		if errors.Is(err, ErrNoConsent) {
+			return r.credentialErr
+		}
+		return err
+	}
+	err := r.mgr.requestAdmission(ctx, "" /* addr */, r.mgr.cfg.JoinCredential)
+	if errors.Is(err, errCredentialRejected) {
+		r.credentialErr = err
+		r.credentialErrAt = time.Now()
+	}
+	return err
 }
 
 // logIfAlone logs, once, that this idle server has not found any other node.

@@ -135,7 +135,7 @@ func callWithCredential[R any](
 		return result, ErrClearText
 	}
 	if errors.Is(err, ErrNoConsent) {
-		return result, fmt.Errorf("%s rejected the credentials: %w", addr, err)
+		return result, fmt.Errorf("%s %w: %w", addr, errCredentialRejected, err)
 	}
 	return result, err
 }
@@ -143,6 +143,8 @@ func callWithCredential[R any](
 var (
 	errNoCluster = errors.New("this node is not part of a cluster yet")
 	errStarting  = errors.New("this member is still starting; try again")
+	// errCredentialRejected accompanies ErrNoConsent if the request had a credential.
+	errCredentialRejected = errors.New("rejected the credentials")
 )
 
 // newRPCServer returns the server that handles RPCs from other nodes.

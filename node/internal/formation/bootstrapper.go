@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/invariant"
 	"holdfast/internal/logs"
@@ -31,7 +32,13 @@ type Survey struct {
 	Down int
 	// Unknown is the error for an entry of the join list at which a node might be running, or nil.
 	Unknown error
+	// Backup is nil if the backup location does not matter, or holds no backup. Otherwise it is ErrListing, or describes the
+	// backup or the failure to list the location.
+	Backup error
 }
+
+// ErrListing means that the first listing of the backup location is still in progress.
+var ErrListing = errors.New("checking that the backup location holds no backup")
 
 // Peer describes another node in a [Survey].
 type Peer struct {
@@ -76,6 +83,8 @@ type Config struct {
 type Bootstrapper struct {
 	cfg        Config
 	waitReason string // last logged reason for waiting
+	// waitsForBackup is set if nothing but Survey.Backup prevented the last step.
+	waitsForBackup atomic.Bool
 
 	mu       sync.Mutex
 	acceptor Acceptor
@@ -156,11 +165,18 @@ func (b *Bootstrapper) Identity() (id datadir.Identity, ok bool) {
 // they have agreed on a configuration. If the step makes no progress because of an error, the reason is logged.
 func (b *Bootstrapper) Step(survey *Survey, expect int) (hasQuorum, chosen bool) {
 	others, err := b.quorum(survey, expect)
+	own := b.Acceptor()
+	// Empty servers next to a backup have probably lost their data, and clients would see an empty store. Once this server has
+	// accepted a configuration, the backup may be that of its own cluster.
+	blocked := err == nil && own.Voters == nil && survey.Backup != nil
+	b.waitsForBackup.Store(blocked && !errors.Is(survey.Backup, ErrListing))
+	if blocked {
+		err = survey.Backup
+	}
 	if err != nil {
 		b.logWait(err)
 		return false, false
 	}
-	own := b.Acceptor()
 	next, chosen := own.step(others)
 	changed := next.Promised != own.Promised || next.Accepted != own.Accepted
 	if changed {
@@ -172,6 +188,9 @@ func (b *Bootstrapper) Step(survey *Survey, expect int) (hasQuorum, chosen bool)
 	invariant.Check(func() error { return b.Acceptor().verify(own, others, chosen) })
 	return true, chosen
 }
+
+// WaitsForBackup reports whether the last step found enough servers, but a backup or a location that cannot be listed.
+func (b *Bootstrapper) WaitsForBackup() bool { return b.waitsForBackup.Load() }
 
 var errTooFew = errors.New("waiting for more servers")
 
@@ -238,7 +257,7 @@ func (b *Bootstrapper) logWait(reason error) {
 		return
 	}
 	b.waitReason = reason.Error()
-	if errors.Is(reason, errTooFew) {
+	if errors.Is(reason, errTooFew) || errors.Is(reason, ErrListing) {
 		b.cfg.Log.Infof("bootstrap: %s", b.waitReason)
 		return
 	}

@@ -62,12 +62,11 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 // only if prefix is empty, so that the cluster's password is not sent to another server.
 func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 	if file := cmd.String(prefix + "password-file"); file != "" {
-		content, err := os.ReadFile(file)
+		password, err := cmdline.ReadFirstLine(file)
 		if err != nil {
 			return "", commandError("password", "--"+prefix+"password-file", err, "specify a readable file")
 		}
-		line, _, _ := strings.Cut(string(content), "\n")
-		return strings.TrimSuffix(line, "\r"), nil
+		return password, nil
 	}
 
 	forOtherServer := prefix != ""

@@ -64,6 +64,8 @@ func flags() []cli.Flag {
 				"comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
 			b.text("join-credential-file", "",
 				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
+			b.text("initial-root-password-file", "",
+				"`FILE` containing root's password; a new cluster starts with authentication enabled, and a new server joins with this password"),
 			b.boolean("client", "run as a client agent, which stores no data and proxies requests to the members"),
 			b.text("datacenter", node.DefaultDatacenter,
 				"cluster `NAME`; a node only joins nodes that use the same name"),

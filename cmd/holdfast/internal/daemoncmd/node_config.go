@@ -107,6 +107,8 @@ func nodeConfig(o *Options, env environment) node.Config {
 		LoginTimeout: o.LoginTimeout,
 		BcryptCost:   o.BcryptCost,
 		MaxLearners:  o.MaxLearners,
+
+		InitialRootPassword: o.InitialRootPassword,
 	}
 }
 

@@ -96,17 +96,18 @@ type Options struct {
 	HTTPOnlyPaths []string      // see httpd.Config
 	MaxLearners   *int          // nil if not set
 
-	Mode              node.Mode
-	Bootstrap         bool
-	BootstrapExpect   int
-	Datacenter        string
-	DeadServerAfter   time.Duration // 0 if not set
-	MaxClockOffset    time.Duration
-	SocketDir         string
-	LicenseKey        ed25519.PublicKey // nil disables license verification
-	Join, RetryJoin   []string          // host:port
-	JoinAuthorization string            // Authorization header value, from --join-credential-file
-	Encrypt           [][]byte          // keys of gossip.KeyBytes bytes; a nil entry means "none" (see encryptFlag)
+	Mode                node.Mode
+	Bootstrap           bool
+	BootstrapExpect     int
+	Datacenter          string
+	DeadServerAfter     time.Duration // 0 if not set
+	MaxClockOffset      time.Duration
+	SocketDir           string
+	LicenseKey          ed25519.PublicKey // nil disables license verification
+	Join, RetryJoin     []string          // host:port
+	InitialRootPassword string            // from --initial-root-password-file
+	JoinAuthorization   string            // Authorization header value, from --join-credential-file
+	Encrypt             [][]byte          // keys of gossip.KeyBytes bytes; a nil entry means "none" (see encryptFlag)
 
 	TLS certs.Options // TLS settings for client connections
 	// ExpiryWarning is how long before a certificate expires to start warning about it.

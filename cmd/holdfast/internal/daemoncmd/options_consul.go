@@ -4,11 +4,12 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"strings"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/node"
+	"holdfast/node/auth"
 )
 
 // defaultPeerPort is used for join addresses that do not specify a port.
@@ -39,6 +40,7 @@ func (p *optionParser) consulOptions(o *Options) {
 			"use 1 to 64 letters, digits, hyphens and underscores")
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
+	o.InitialRootPassword = p.initialRootPassword(o)
 	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
 		o.Name = o.peerHost()
 	}
@@ -80,9 +82,7 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	if path == "" {
 		return ""
 	}
-	content, err := os.ReadFile(path)
-	line, _, _ := strings.Cut(string(content), "\n")
-	line = strings.TrimSuffix(line, "\r")
+	line, err := cmdline.ReadFirstLine(path)
 	joins := o.Join != nil || o.RetryJoin != nil
 	switch {
 	case o.Mode != node.ModeServer || !joins:
@@ -98,6 +98,28 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 		return "Basic " + base64.StdEncoding.EncodeToString([]byte(line))
 	}
 	return "Bearer " + line
+}
+
+// initialRootPassword returns the password in --initial-root-password-file. A member needs the file too, because it may have
+// stopped before its cluster was set up.
+func (p *optionParser) initialRootPassword(o *Options) string {
+	const flag = "initial-root-password-file"
+	path := p.optional(flag)
+	if path == "" {
+		return ""
+	}
+	password, err := cmdline.ReadFirstLine(path)
+	switch {
+	case o.Mode == node.ModeClient:
+		p.fail(flag, "a client agent neither creates a cluster nor needs a password to join one", "use the flag only on members")
+	case err != nil:
+		p.fail(flag, err.Error(), "specify a readable file")
+	case password == "":
+		p.fail(flag, "the first line of the file is empty", "put the password on that line")
+	case len(password) > auth.MaxPasswordBytes:
+		p.fail(flag, fmt.Sprintf("the password is longer than %d bytes", auth.MaxPasswordBytes), "choose a shorter password")
+	}
+	return password
 }
 
 func (p *optionParser) bootstrapExpect() int {
