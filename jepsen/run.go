@@ -29,6 +29,8 @@ type Run struct {
 	// operations, which are not in History.
 	Access     []Access
 	Management History
+	// InitialPassword is set if all initial members had an initial root password.
+	InitialPassword bool
 	// V3 holds the operations of the v3 API, which are not in History either. AutoCompaction reports whether the
 	// members may have compacted the v3 history on their own.
 	V3             History

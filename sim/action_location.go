@@ -12,6 +12,7 @@ import (
 	"holdfast/sim/fault"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/internal/objects"
+	"holdfast/sim/plan"
 )
 
 // location is the snapshot location. All nodes on the simulated network share it, including those of other clusters.
@@ -24,16 +25,19 @@ type location struct {
 	// late holds the requests that have failed, but will be executed.
 	late    []objects.Request
 	checker *backupChecker
+	// awaitsCluster is set while --bootstrap-expect has yet to create the cluster, which the earlier lineage prevents.
+	awaitsCluster bool
 }
 
 // foreignFiles are in the location from the start. They belong to an earlier lineage, and to other people.
-var foreignFiles = []string{
-	"holdfast-20300101T000000.000Z-r1-i2-0badcafe.snap",
-	"holdfast-20300101T010000.000Z-r9-i90000-0badcafe.snap",
-	"log-0badcafe/000000000003-000000000004-r2-20300101T000010.000Z.log",
-	"holdfast-manual.snap",
-	"log-shipper/1.log",
-}
+var (
+	earlierLineage = []string{
+		"holdfast-20300101T000000.000Z-r1-i2-0badcafe.snap",
+		"holdfast-20300101T010000.000Z-r9-i90000-0badcafe.snap",
+		"log-0badcafe/000000000003-000000000004-r2-20300101T000010.000Z.log",
+	}
+	foreignFiles = append([]string{"holdfast-manual.snap", "log-shipper/1.log"}, earlierLineage...)
+)
 
 func newLocation(s *scenario) *location {
 	w := s.w
@@ -49,7 +53,48 @@ func newLocation(s *scenario) *location {
 		l.attach(l.relay.proc)
 		l.checker.poll()
 	})
+	if w.plan.Formation.Expect > 1 {
+		l.awaitsCluster = true
+		l.scheduleRemoval()
+	}
 	return l
+}
+
+// scheduleRemoval makes an operator remove the earlier lineage: either before the servers start, or after they have waited.
+func (l *location) scheduleRemoval() {
+	w := l.s.w
+	remove := func() {
+		maps.DeleteFunc(l.files, func(name string, _ []byte) bool { return slices.Contains(earlierLineage, name) })
+	}
+	if w.draws.at(forFormation, 11, 0)%2 == 0 {
+		remove()
+		return
+	}
+	w.At(w.draws.between(forFormation, 11, 1, int64(plan.WarmUp), w.plan.QuietAtNanos/lateDivisor), func() {
+		w.log(l.relay.Name, "operator", "removes the backup of an earlier cluster, and restarts the servers")
+		remove()
+		for _, m := range w.formation.servers() { // their next listing would leave the clients little of the run
+			if isUp(m) {
+				m.proc.Kill()
+			}
+		}
+	})
+}
+
+// noteMember is called when a server starts a member. The first one must not have been created next to a backup. The earlier
+// lineage then returns, because it must not delay the other servers.
+func (l *location) noteMember(m *machine) {
+	if !l.awaitsCluster {
+		return
+	}
+	l.awaitsCluster = false
+	for _, name := range earlierLineage {
+		if l.files[name] != nil {
+			l.s.w.violate(anomaly.UnsafeReconfiguration, m, "%s created an empty cluster, although the snapshot location holds %s", m.Name, name)
+			return
+		}
+		l.files[name] = l.archive[name]
+	}
 }
 
 // attach handles the notes of a process that has direct access to the location.

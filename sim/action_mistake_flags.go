@@ -133,6 +133,9 @@ func (f *formation) drawWrongFlags(m *machine) {
 		return
 	}
 	switch requiresAuth := w.watchAuthentication(); {
+	case requiresAuth() && w.plan.InitialPassword:
+		m.wrong.settings = note.Overrides{"InitialRootPassword": oneOf(r, "", "stale")}
+		m.wrong.excludes = requiresAuth
 	case requiresAuth():
 		user := oneOf(r, jepsen.WrongPasswordUser, jepsen.UnknownUser, jepsen.Worker)
 		m.wrong.settings = note.Overrides{"JoinCredential": node.Credential{Authorization: oneOf(r, "", jepsen.Authorization(user))}}

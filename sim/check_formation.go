@@ -60,6 +60,9 @@ func (f *formation) notedIdentity(p *process, text string) {
 	n.life.Cluster, n.life.member, _ = strings.Cut(text, " ")
 	if n.life.JoinedAt == 0 {
 		n.life.JoinedAt = p.Now()
+		if f.w.location != nil {
+			f.w.location.noteMember(p.m)
+		}
 		f.w.timeline.line(p.Now(), p.m.Name, "member", fmt.Sprintf("%s of cluster %s", n.life.member, n.life.Cluster))
 	}
 	f.setMemberID(p.m, n.life.member)

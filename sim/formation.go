@@ -24,8 +24,8 @@ type formation struct {
 	busy bool
 	// permanent is set if the last procedure was meant to lose a server permanently.
 	permanent bool
-	// secured is set until the operator has disabled the authentication that create_cluster enables. Clients
-	// that have credentials leave it enabled.
+	// secured is set until the operator has disabled the authentication that create_cluster or an initial password enables.
+	// Clients that have credentials leave it enabled.
 	secured bool
 	// accessRequests holds the operator's requests to disable authentication.
 	accessRequests jepsen.History
@@ -77,7 +77,8 @@ const lateDivisor = 4
 func newFormation(s *scenario) *formation {
 	w := s.w
 	setup := &s.w.plan.Formation
-	f := &formation{s: s, w: w, removable: map[string]bool{}, secured: setup.Mode == plan.FormHTTP && !w.plan.HasUsers()}
+	startsSecured := setup.Mode == plan.FormHTTP || w.plan.InitialPassword
+	f := &formation{s: s, w: w, removable: map[string]bool{}, secured: startsSecured && !w.plan.HasUsers()}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
@@ -117,6 +118,8 @@ func newFormation(s *scenario) *formation {
 	}
 	if setup.Mode == plan.FormJoin || setup.Mode == plan.FormHTTP {
 		w.At(clientStart/2, f.introduce)
+	} else if f.secured {
+		f.openWhenFormed()
 	}
 	return f
 }
@@ -153,7 +156,11 @@ func (f *formation) starting(m *machine) {
 		n.listedAt = f.w.Now() + f.w.draws.between(forFormation, 100+uint64(m.Index), 3, 1, 1e9)
 	}
 	f.drawWrongFlags(m)
-	m.Args = []string{"node", flags.Arg(), f.w.plan.KnobsOf(m.Index).Arg()}
+	knobs := f.w.plan.KnobsOf(m.Index)
+	if n.intendedCluster != "" && flags.Expect > 1 { // these servers would create no cluster next to the main cluster's backup
+		knobs.Schedule = note.Schedule{}
+	}
+	m.Args = []string{"node", flags.Arg(), knobs.Arg()}
 	f.beginLife(m, fmt.Sprint(flags.Advertise, ":", peerPort))
 }
 
@@ -291,6 +298,18 @@ func (f *formation) correctClocks() {
 			f.w.log(m.Name, "clock", "an operator corrects the wall clock")
 		}
 	}
+}
+
+// openWhenFormed disables authentication once a server has joined the cluster, and retries until that has succeeded.
+func (f *formation) openWhenFormed() {
+	hasJoined := func(m *machine) bool { return m.node.life != nil && m.node.life.Votes }
+	f.w.await(func() bool { return slices.ContainsFunc(f.servers(), hasJoined) }, func() {
+		f.disableAuth(func(done bool) {
+			if !done {
+				f.openWhenFormed()
+			}
+		})
+	})
 }
 
 // disableAuth tries to open the cluster to clients without credentials.

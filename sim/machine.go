@@ -8,6 +8,7 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
@@ -118,6 +119,11 @@ func (m *machine) environment() (env []string) {
 			Memory: d.between(forCapacity, who, 0, p.MinCapacityBytes, 2*p.Knobs.QuotaBytes),
 			Disk:   d.between(forCapacity, who, 1, p.MinCapacityBytes, 8*p.Knobs.QuotaBytes),
 		}
+	}
+	if member && p.InitialPassword {
+		overrides["InitialRootPassword"] = jepsen.Root
+	} else if m.node != nil {
+		overrides["JoinCredential"] = node.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
 	}
 	if m.hasWrongFlags() {
 		maps.Copy(overrides, m.wrong.settings)

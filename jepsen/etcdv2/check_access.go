@@ -14,7 +14,7 @@ import (
 func (k *permissionCheck) checkAccess() {
 	effect := make([]int, len(k.changes))
 	unclear := []accessState(nil)
-	mayCreateRoot := k.run.Formation != nil && k.run.Formation.CreatesRoot
+	mayCreateRoot := k.run.InitialPassword || k.run.Formation != nil && k.run.Formation.CreatesRoot
 	for i := 1; i < len(k.states); i++ {
 		before, s := k.states[i-1], k.states[i]
 		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes

@@ -2,6 +2,7 @@ package etcdv2
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 //   - A denial must be justified by permissions that the member may have had between the call
 //     and the return.
 //   - Users and roles change only at a client's request; see checkAccess.
+//   - A cluster with an initial root password serves nothing before authentication is enabled.
 //   - Management requests have separate rules; see managed.
 //
 // An entry can contain commands both before and after a permission change. Their order is not reported, so both the
@@ -33,6 +35,9 @@ func checkPermissions(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 	k.applied = newProgress(r)
 	for i := range r.Management {
 		k.checkManagement(&r.Management[i])
+	}
+	if r.InitialPassword {
+		k.checkStartsClosed()
 	}
 	if len(r.Access) > 0 {
 		k.log = newEventLog(r, nil)
@@ -66,6 +71,32 @@ type permissionCheck struct {
 	states  permissionLog
 	applied progress
 	changes jepsen.History // the requests to change users, roles or tokens
+}
+
+// checkStartsClosed checks that no client was served from the initial state, in which authentication is disabled. Any later
+// state without authentication needs an authorized request; see checkAccess.
+func (k *permissionCheck) checkStartsClosed() {
+	enabledAt := uint64(math.MaxUint64)
+	if i := slices.IndexFunc(k.states, func(s accessState) bool { return !s.empty() }); i >= 0 && k.states[i].Is.Enabled {
+		enabledAt = k.states[i].from
+	} else if i >= 0 && k.states[i].Is.Revision > 1 {
+		return // the first change was not reported by itself
+	}
+	for _, history := range []jepsen.History{k.run.History, k.run.V3, k.run.Management} {
+		for i := range history {
+			o := &history[i]
+			if n := k.run.NodeOf(o); o.Outcome != jepsen.OK || n != nil && n.IntendedCluster != "" {
+				continue
+			}
+			servedBefore := o.RaftIndex > 0 && o.RaftIndex < enabledAt
+			if servedBefore || enabledAt == math.MaxUint64 && !o.Op.Manages() {
+				k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
+					"%s as %s was served before authentication was enabled, although all initial members had an initial root password",
+					k.run.Describe(o), describeUser(o.User))
+				return
+			}
+		}
+	}
 }
 
 // allow reports whether an operation is permitted at any log index in [from, to].

@@ -320,6 +320,27 @@ func TestCheckerReportsDeniedRequestWhenNoUsersExist(t *testing.T) {
 	assert.Len(t, findings(t, s.End(), "permissions"), 1)
 }
 
+func TestClusterWithInitialPasswordMustStartClosed(t *testing.T) {
+	run := func(steps ...func(*runBuilder)) *jepsen.Run {
+		s := newRunBuilder(t)
+		s.Run.InitialPassword = true
+		for _, step := range steps {
+			step(s)
+		}
+		return s.End()
+	}
+	write := func(s *runBuilder) { s.do(jepsen.Operation{Op: jepsen.Write, Key: "/a", Arg: "0", User: jepsen.Root}) }
+	enable := func(s *runBuilder) {
+		closed := s.Kernel.Access().WithUser(kernelaccess.User{Name: jepsen.Root, Password: hashOf(jepsen.Root), Roles: []string{jepsen.Root}})
+		closed.Enabled = true
+		s.requestChange(jepsen.Operation{Op: jepsen.PutAccess, Key: "/enable"}, closed)
+		s.Run.Management = nil // the leader did this by itself
+	}
+	assert.Empty(t, findings(t, run(enable, write), "permissions"))
+	assert.Len(t, findings(t, run(write, enable), "permissions"), 1)
+	assert.Len(t, findings(t, run(write), "permissions"), 1)
+}
+
 // While a member catches up, a request may be served from a state older than the member had applied.
 func TestCheckerAllowsStalePermissionsWhileMemberCatchesUp(t *testing.T) {
 	s := newRunBuilder(t)

@@ -35,7 +35,6 @@ func gossipNode(args []string) error {
 	cfg.Bootstrap = flags.Bootstrap
 	cfg.BootstrapExpect = flags.Expect
 	cfg.Join = flags.Join
-	cfg.JoinCredential = rootJoin
 	cfg.RetryJoin = flags.RetryJoin
 	cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
 		noteServerIdentity(c.Self)

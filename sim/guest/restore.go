@@ -321,6 +321,9 @@ func (d *restoreDrill) launch(m *machine) {
 		cfg.Initial = m.initial
 		cfg.Token = m.token
 		cfg.QuotaBytes = 0
+		if m.origin.isRestored() { // the drill's requests have another password, and fail if this one takes effect
+			cfg.InitialRootPassword = "initial"
+		}
 		// A drill has many elections, and must finish within a short run.
 		cfg.Replica.ElectionTimeout /= 2
 		cfg.Replica.HeartbeatInterval /= 2

@@ -24,6 +24,8 @@ type Plan struct {
 	Spares int `json:"spares,omitempty"`
 	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
+	// InitialPassword gives all members --initial-root-password-file.
+	InitialPassword bool `json:"initial_password,omitempty"`
 	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
 	// delayed by up to an additional TailMax.
 	LatencyMinNanos int64 `json:"latency_min"`
@@ -231,6 +233,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())
+	}
+	if p.InitialPassword {
+		lines = append(lines, "the members have an initial root password")
 	}
 	if p.AimedRequests {
 		lines = append(lines, "clients aim requests at the nodes that faults affect")
