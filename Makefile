@@ -62,10 +62,12 @@ console: ## rebuild httpd/console/dist after changing the web console (needs npm
 VERSION     = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/internal/program/version.go)
 MAINTAINER ?= Holdfast maintainers
 
-dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ (needs goreleaser and syft)
-	@hash goreleaser syft || { echo "install goreleaser and syft first; see docs/getting-started/install.md"; exit 1; }
+dist: ## build archives, .deb and .rpm packages, the Helm chart, SBOMs and checksums into dist/ (needs goreleaser, syft and helm)
+	@hash goreleaser syft helm || { echo "install goreleaser, syft and helm first; see docs/getting-started/install.md"; exit 1; }
 	GOOS= GOARCH= GO='$(GO)' .ci/package/generate bin/share
 	GOGC=400 VERSION='$(VERSION)' MAINTAINER='$(MAINTAINER)' goreleaser release --config .ci/package/goreleaser.yaml --snapshot --clean
+	helm package deploy/chart --destination dist
+	cd dist && shasum -a 256 holdfast-*.tgz >>SHA256SUMS
 
 clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
 	rm -rf bin dist .cache

@@ -1,6 +1,6 @@
 # The stages of "make release", and the programs that only they need. The Makefile includes this file.
 
-.PHONY: etcd35 etcd37 alerts packages upgrade jepsen hostile etcdv3 patroni bench large soak release
+.PHONY: etcd35 etcd37 alerts packages upgrade jepsen hostile etcdv3 chart patroni bench large soak release
 
 ##@ Test a release
 
@@ -50,8 +50,13 @@ hostile: ## attack a member with hostile clients (needs root; about 10 minutes)
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
 etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 45 minutes)
 	$(BUILD) ./cmd/holdfast
-	$(GO) -C jepsen/external/etcd37 vet -tags soak ./...
+	$(GO) -C jepsen/external/etcd37 vet -tags soak,chart ./...
 	$(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
+
+# To use Helm 3: make chart TESTARGS=-helm=/path/to/helm3
+chart: ## run the Helm chart's procedures on a real kubelet (needs root; about 5 minutes)
+	$(BUILD) ./cmd/holdfast
+	$(GO) -C jepsen/external/etcd37 test -tags chart -vet=off -count=1 -timeout 1h -v ./apiserver -run TestChart $(TESTARGS)
 
 patroni: etcd37 ## kill, stall and migrate members while Patroni uses them (needs root; about 25 minutes)
 	$(GO) test -tags patroni -vet=off -count=1 -timeout 1h -v ./jepsen/patroni -secured $(TESTARGS)
@@ -80,7 +85,7 @@ soak: etcd37 faults ## inject faults under Kubernetes and Patroni, and restore t
 	  ./apiserver -run TestApplicationsSurviveFaults $(TESTARGS)
 
 # Each stage is a target. .ci/require lists the tools that it needs.
-STAGES = nightly demo packages upgrade jepsen hostile etcdv3 patroni bench large soak
+STAGES = nightly demo packages upgrade jepsen hostile etcdv3 chart patroni bench large soak
 
 release: ## report missing tools, and run all stages (needs root; about 4 hours)
 	@.ci/release $(STAGES)

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"encoding/base64"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"holdfast/cmd/holdfast/internal/daemoncmd"
-	"holdfast/node/gossip"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -78,81 +75,4 @@ func TestComposeFileConfiguresThreeServers(t *testing.T) {
 			assert.Regexp(t, `^127\.0\.0\.1:\d+:2379$`, port)
 		}
 	}
-}
-
-func TestKubernetesManifestHasValidFlags(t *testing.T) {
-	var set struct {
-		ServiceName string `yaml:"serviceName"`
-		Replicas    int
-		Template    struct {
-			Spec struct {
-				Containers []struct {
-					Args []string
-					Env  []struct{ Name string }
-				}
-			}
-		}
-	}
-	require.NoError(t,
-		yaml.Unmarshal([]byte(matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: StatefulSet$.*?^spec:(.*)`)), &set))
-	container := set.Template.Spec.Containers[0]
-	values := map[string]string{
-		"POD_NAME": "holdfast-0", "POD_NAMESPACE": "default",
-		"HOLDFAST_ENCRYPT": base64.StdEncoding.EncodeToString(slices.Repeat([]byte{1}, gossip.KeyBytes)),
-	}
-	for _, variable := range container.Env {
-		t.Setenv(variable.Name, values[variable.Name])
-		for i, arg := range container.Args {
-			container.Args[i] = strings.ReplaceAll(arg, "$("+variable.Name+")", values[variable.Name])
-		}
-	}
-	options := parseAgent(t, container.Args)
-	assert.Equal(t, []string{"http://holdfast-0." + set.ServiceName + ".default.svc:2380"}, options.AdvertisePeerURLs)
-	assert.Equal(t, []string{set.ServiceName + ".default.svc:2380"}, options.RetryJoin)
-	assert.Equal(t, set.Replicas, options.BootstrapExpect)
-	assert.NotContains(t, options.Browsers.Hosts, "*")
-
-	// A secret with an empty key must not leave the peer port open.
-	t.Setenv("HOLDFAST_ENCRYPT", "")
-	_, err := daemoncmd.ParseOptions(append([]string{"holdfast"}, container.Args...))
-	assert.Error(t, err)
-}
-
-func TestNetworkPolicyAllowsOnlyLabeledPods(t *testing.T) {
-	type selector struct {
-		MatchLabels map[string]string `yaml:"matchLabels"`
-	}
-	var policy struct {
-		Pods    selector `yaml:"podSelector"`
-		Ingress []struct {
-			From  []map[string]selector
-			Ports []struct{ Port, Protocol string }
-		}
-	}
-	spec := matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: NetworkPolicy$.*?^spec:(.*?)^---`)
-	require.NoError(t, yaml.Unmarshal([]byte(spec), &policy))
-	assert.Equal(t, map[string]string{"app.kubernetes.io/name": "holdfast"}, policy.Pods.MatchLabels)
-
-	// An empty list or selector would match everything.
-	allowed := map[string][]string{}
-	for _, rule := range policy.Ingress {
-		require.NotEmpty(t, rule.From)
-		require.NotEmpty(t, rule.Ports)
-		for _, source := range rule.From {
-			for kind, selector := range source {
-				require.Len(t, selector.MatchLabels, 1)
-				for label := range selector.MatchLabels {
-					for _, port := range rule.Ports {
-						allowed[kind+" "+label] = append(allowed[kind+" "+label], port.Port+"/"+port.Protocol)
-					}
-				}
-			}
-		}
-	}
-	assert.Equal(t, map[string][]string{
-		"podSelector app.kubernetes.io/name":    {"2379/TCP", "2380/TCP", "2380/UDP"},
-		"podSelector holdfast-client":           {"2379/TCP"},
-		"podSelector holdfast-monitoring":       {"4200/TCP"},
-		"namespaceSelector holdfast-monitoring": {"4200/TCP"},
-	}, allowed)
 }

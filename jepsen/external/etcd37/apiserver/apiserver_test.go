@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package apiserver runs kube-apiserver and kubeadm on Holdfast.
+// Package apiserver runs kube-apiserver and kubeadm on Holdfast, and the Helm chart on a kubelet.
 package apiserver
 
 import (

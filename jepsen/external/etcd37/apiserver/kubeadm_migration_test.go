@@ -33,7 +33,7 @@ const (
 // TestKubeadmClusterMovesToHoldfastAndBack follows the procedure in docs/guides/migration.md on three control plane nodes, and
 // logs the downtime. The manifests remain as kubeadm wrote them, so each lists only the members that existed at the time.
 func TestKubeadmClusterMovesToHoldfastAndBack(t *testing.T) {
-	if !inSandbox(t) {
+	if !inSandbox(t, userNamespace()) {
 		return
 	}
 	etcd := store{

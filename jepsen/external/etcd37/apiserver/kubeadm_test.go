@@ -29,7 +29,7 @@ const configDir = "/etc/kubernetes"
 // TestKubeadmCanJoinAndResetNodes joins a second control plane node, which kubeadm adds as a learner and then promotes.
 // It then resets the first node, whose member kubeadm finds by its peer URL.
 func TestKubeadmCanJoinAndResetNodes(t *testing.T) {
-	if !inSandbox(t) {
+	if !inSandbox(t, userNamespace()) {
 		return
 	}
 	nodes := startControlPlane(t, 2, filepath.Join(etcd37.BinDir(t, ""), "etcd"))

@@ -12,19 +12,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inSandbox protects the host from "kubeadm reset", which stops services and deletes system directories. It runs the
-// test again in new namespaces, and returns false. In that second run, it makes all file systems read-only, mounts
-// empty ones where kubeadm writes, and returns true.
-func inSandbox(t *testing.T) bool {
+// userNamespace returns the attributes for inSandbox of a test that needs no root privileges.
+func userNamespace() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{
+		Cloneflags:  syscall.CLONE_NEWUSER,
+		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
+		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
+	}
+}
+
+// inSandbox protects the host from a kubelet, and from "kubeadm reset", which stops services and deletes system directories. It
+// runs the test again in new namespaces, with further attributes from attr, and returns false. In that second run, it makes all
+// file systems read-only, mounts empty ones where these programs write, and returns true.
+func inSandbox(t *testing.T, attr *syscall.SysProcAttr) bool {
 	const variable = "HOLDFAST_TEST_SANDBOX"
 	if os.Getenv(variable) == "" || os.Getpid() != 1 {
 		test := exec.CommandContext(t.Context(), os.Args[0], append(os.Args[1:], "-test.run=^"+t.Name()+"$")...)
 		test.Env = append(os.Environ(), variable+"=1")
-		test.SysProcAttr = &syscall.SysProcAttr{
-			Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
-			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
-			GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
-		}
+		test.SysProcAttr = attr
+		attr.Cloneflags |= syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID
+		attr.Pdeathsig = syscall.SIGKILL // the end of PID 1 ends all processes in the sandbox
 		t.Log(run(t, test))
 		return false
 	}

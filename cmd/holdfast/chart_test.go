@@ -1,0 +1,172 @@
+//go:build gate
+
+package main
+
+import (
+	"encoding/base64"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"holdfast/cmd/holdfast/internal/daemoncmd"
+	"holdfast/cmd/internal/program"
+	"holdfast/node/gossip"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"gopkg.in/yaml.v3"
+)
+
+// The tests in this file render the Helm chart. "make chart" runs it on a kubelet.
+
+const (
+	chartDir       = "../../deploy/chart"
+	requiredValues = "image.repository=holdfast,backup.location=s3://bucket/prod"
+	// optionalValues enables every object that is absent by default, except for the Jobs.
+	optionalValues = "tls.issuerRef.name=ca,tls.clientCertAuth=true,prometheus.podMonitor=true,prometheus.rules=true,backup.envSecret=s3"
+)
+
+// helm runs a command of Helm on the chart, in the namespace "shop". It renders the release "store".
+func helm(command, values string, flags ...string) (string, error) {
+	args := []string{command, chartDir, "--namespace=shop", "--set=" + requiredValues + "," + values}
+	if command == "template" {
+		args = append(args, "--name-template=store")
+	}
+	output, err := exec.Command("helm", append(args, flags...)...).CombinedOutput()
+	return string(output), err
+}
+
+// object has the fields of all kinds of objects that the tests read.
+type object struct {
+	Kind string
+	Data map[string]string
+	Spec struct {
+		Replicas int
+		Groups   []any
+		Ingress  []struct{ From []any }
+		Template struct {
+			Spec struct {
+				SecurityContext map[string]any `yaml:"securityContext"`
+				Containers      []struct{ Args []string }
+			}
+		}
+	}
+}
+
+// render returns the chart's objects by kind.
+func render(t *testing.T, values string, flags ...string) map[string][]object {
+	text, err := helm("template", values, flags...)
+	require.NoError(t, err, text)
+	objects := map[string][]object{}
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var o object
+		err := decoder.Decode(&o)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		require.NoError(t, err)
+		objects[o.Kind] = append(objects[o.Kind], o)
+	}
+}
+
+func TestChartPassesLintAndRendersTheSameTwice(t *testing.T) {
+	for _, values := range []string{"", optionalValues, "restore.lineage=0badcafe", "tls.enabled=false,backup.location=none"} {
+		first, err := helm("template", values)
+		require.NoError(t, err, first)
+		second, _ := helm("template", values)
+		assert.Equal(t, first, second)
+		assert.NotContains(t, first, "kind: Secret")
+
+		output, err := helm("lint", values, "--strict")
+		assert.NoError(t, err, output)
+	}
+	for _, field := range []string{"version", "appVersion"} {
+		assert.Equal(t, program.Version, matchIn(t, "deploy/chart/Chart.yaml", `^`+field+`: (.*)`))
+	}
+}
+
+func TestChartHasValidFlags(t *testing.T) {
+	keys := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(keys, "root-password"), []byte("secret"), 0o600))
+	t.Setenv("HOLDFAST_ENCRYPT", base64.StdEncoding.EncodeToString(slices.Repeat([]byte{1}, gossip.KeyBytes)))
+	objects := render(t, "replicaCount=5,tls.clientCertAuth=true", "--set-json", `settings={"quota-backend-bytes": 300000000}`)
+	args := objects["StatefulSet"][0].Spec.Template.Spec.Containers[0].Args
+	expand := strings.NewReplacer("$(POD_NAME)", "store-holdfast-0", "$(REPLICA_COUNT)", objects["ConfigMap"][0].Data["replicaCount"], "/keys", keys)
+	for i, arg := range args {
+		args[i] = expand.Replace(arg)
+	}
+
+	options := parseAgent(t, args)
+	assert.Equal(t, []string{"http://store-holdfast-0.store-holdfast-peers.shop.svc:2380"}, options.AdvertisePeerURLs)
+	assert.Equal(t, []string{"store-holdfast-peers.shop.svc:2380"}, options.RetryJoin)
+	assert.Equal(t, 5, options.BootstrapExpect)
+	assert.Equal(t, "secret", options.InitialRootPassword)
+	assert.EqualValues(t, 300000000, options.QuotaBytes)
+	assert.NotContains(t, options.Browsers.Hosts, "*")
+
+	// A Secret with an empty key must not leave the peer port open.
+	t.Setenv("HOLDFAST_ENCRYPT", "")
+	_, err := daemoncmd.ParseOptions(append([]string{"holdfast"}, args...))
+	assert.Error(t, err)
+}
+
+func TestChartRejectsWrongValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"image.repository=":                                     "image.repository is required",
+		"backup.location=":                                      "backup.location is required",
+		"backup.location=/backup":                               "location",
+		"replicaCount=4":                                        "replicaCount",
+		"replicas=5":                                            "replicas",
+		"resources.limits.cpu=1":                                "cpu",
+		"persistence.size=8":                                    "size",
+		"tls.enabled=false,tls.clientCertAuth=true":             "require tls.enabled",
+		"tls.issuerRef.kind=Issuer":                             "tls.issuerRef.name is required",
+		"settings.force-new-cluster=true":                       "settings.force-new-cluster is not allowed",
+		"settings.bootstrap-expect=1":                           "settings.bootstrap-expect is not allowed",
+		"recoverFrom=store-holdfast-3":                          "from store-holdfast-0 to store-holdfast-2",
+		"recoverFrom=store-holdfast-0,restore.lineage=0badcafe": "cannot be combined",
+		"restore.lineage=0badcafe,backup.location=none":         "requires a backup.location",
+		"restore.lineage=0badcafe,restore.at=10m":               "the same moment",
+		"restore.at=2027-01-05T09:30:00Z":                       "restore.at requires restore.lineage",
+	} {
+		output, err := helm("template", values)
+		assert.Error(t, err, values)
+		assert.Contains(t, output, want, values)
+	}
+}
+
+// In Kubernetes, a rule without sources allows every source.
+func TestChartAllowsNoClientIfListIsEmpty(t *testing.T) {
+	rules := render(t, "", "--set-json", "networkPolicy.clients=[]")["NetworkPolicy"][0].Spec.Ingress
+	require.Len(t, rules, 2, "the members, and the monitoring")
+	for _, rule := range rules {
+		assert.NotEmpty(t, rule.From)
+	}
+}
+
+func TestChartRunsOneJobPerVolumeInsteadOfMembers(t *testing.T) {
+	objects := render(t, "recoverFrom=store-holdfast-1")
+	assert.Zero(t, objects["StatefulSet"][0].Spec.Replicas)
+	var setsAside []bool
+	for _, job := range objects["Job"] {
+		setsAside = append(setsAside, slices.Contains(job.Spec.Template.Spec.Containers[0].Args, "--set-aside"))
+	}
+	assert.Equal(t, []bool{true, false, true}, setsAside)
+	assert.Empty(t, render(t, "")["Job"])
+}
+
+func TestChartOptionsTakeEffect(t *testing.T) {
+	var rules struct{ Groups []any }
+	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "deploy/monitoring/alerts.yaml", `(?s)(.*)`)), &rules))
+	objects := render(t, optionalValues+",podSecurityContext.runAsUser=null,podSecurityContext.fsGroup=1000000000")
+	assert.Equal(t, rules.Groups, objects["PrometheusRule"][0].Spec.Groups)
+	assert.Len(t, objects["Certificate"], 2)
+	security := objects["StatefulSet"][0].Spec.Template.Spec.SecurityContext
+	assert.NotContains(t, security, "runAsUser")
+	assert.Equal(t, 1000000000, security["fsGroup"])
+}

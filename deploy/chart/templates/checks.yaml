@@ -1,0 +1,59 @@
+{{- /* Rejects the values that values.schema.json cannot check, or cannot explain. It renders nothing. */}}
+{{- $name := include "holdfast.name" . }}
+
+{{- if gt (len $name) 44 }}
+  {{- fail (printf "the name %q is too long for the names of the pods and Jobs; use a release name of at most 35 characters" $name) }}
+{{- end }}
+{{- if not .Values.image.repository }}
+  {{- fail "image.repository is required; build the image and push it to your registry (see docs/guides/helm.md)" }}
+{{- end }}
+{{- if not .Values.backup.location }}
+  {{- fail "backup.location is required; set it to s3://BUCKET/PATH, or to \"none\" to run without a backup" }}
+{{- end }}
+{{- if and (not .Values.tls.enabled) (or .Values.tls.secretName .Values.tls.issuerRef .Values.tls.clientCertAuth) }}
+  {{- fail "tls.secretName, tls.issuerRef and tls.clientCertAuth require tls.enabled" }}
+{{- end }}
+{{- if and .Values.tls.issuerRef (not .Values.tls.issuerRef.name) }}
+  {{- fail "tls.issuerRef.name is required; set it to the name of your Issuer or ClusterIssuer" }}
+{{- end }}
+{{- if and .Values.tls.clientSecretName (not .Values.tls.clientCertAuth) }}
+  {{- fail "tls.clientSecretName requires tls.clientCertAuth" }}
+{{- end }}
+{{- if and .Values.prometheus.labels (not .Values.prometheus.podMonitor) (not .Values.prometheus.rules) }}
+  {{- fail "prometheus.labels requires prometheus.podMonitor or prometheus.rules" }}
+{{- end }}
+
+{{- $managed := `^(name|data-dir|wal-dir|config(-file)?|server|client|datacenter|encrypt|force-new-cluster|(retry-)?join(-.*)?|(bootstrap|initial|discovery|listen|advertise|peer)(-.*)?|(cert|key|trusted-ca|snapshot-key)-file|client-cert-auth|auto-tls|snapshot-location)$` }}
+{{- range $flag, $_ := .Values.settings }}
+  {{- if regexMatch $managed $flag }}
+    {{- fail (printf "settings.%s is not allowed, because the chart manages the members' identities, addresses, keys and backup; see values.yaml" $flag) }}
+  {{- end }}
+{{- end }}
+
+{{- if and .Values.restore.lineage .Values.recoverFrom }}
+  {{- fail "restore.lineage cannot be combined with recoverFrom" }}
+{{- end }}
+{{- if and .Values.restore.at (not .Values.restore.lineage) }}
+  {{- fail "restore.at requires restore.lineage; set both to restore, and remove both afterward" }}
+{{- end }}
+{{- if and .Values.restore.lineage (eq .Values.backup.location "none") }}
+  {{- fail "restore.lineage requires a backup.location" }}
+{{- end }}
+{{- if .Values.restore.at }}
+  {{- if not (regexMatch `^([0-9]+|[0-9]{4}-[0-9]{2}-[0-9]{2}[T ].+)$` .Values.restore.at) }}
+    {{- fail "restore.at must be a revision, or a date and time such as 2027-01-05T09:30:00Z, so that all Jobs restore the same moment" }}
+  {{- end }}
+{{- end }}
+{{- $last := sub (int .Values.replicaCount) 1 }}
+{{- if and .Values.recoverFrom (not (regexMatch (printf "^%s-[0-%d]$" (regexQuoteMeta $name) $last) .Values.recoverFrom)) }}
+  {{- fail (printf "recoverFrom must be the name of a pod, from %s-0 to %s-%d" $name $name $last) }}
+{{- end }}
+
+{{- /* The ConfigMap has the installed number, even while the cluster is stopped. "helm template" cannot read it. */}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "replicaCount" "0" | int }}
+{{- if and (not .Values.restore.lineage) (ge $installed (mul 2 .Values.replicaCount)) }}
+  {{- fail (printf "%d of %d members are not a quorum; lower replicaCount by two at a time (see docs/guides/helm.md#scaling)" (int .Values.replicaCount) $installed) }}
+{{- end }}
+{{- if and .Values.recoverFrom (gt $installed (int .Values.replicaCount)) }}
+  {{- fail (printf "recoverFrom must set the data of all %d members aside; lower replicaCount only after the recovery" $installed) }}
+{{- end }}
