@@ -16,6 +16,9 @@ server: true
 bootstrap-expect: 3
 retry-join: [10.0.0.1, 10.0.0.2, 10.0.0.3]
 
+# A new cluster starts with authentication enabled, and with this password for root. A new server joins with it.
+initial-root-password-file: /etc/holdfast/root.password
+
 # This machine's addresses. To listen on 0.0.0.0, also set advertise-client-urls and
 # initial-advertise-peer-urls. The operations port serves metrics and health checks without authentication.
 listen-client-urls: https://10.0.0.1:2379
@@ -23,8 +26,7 @@ listen-peer-urls: https://10.0.0.1:2380
 listen-ops-urls: http://10.0.0.1:4200
 
 # TLS for clients. With trusted-ca-file, every client must present a certificate.
-# With client-cert-auth, the certificate's common name is the user name. Until you run
-# "holdfast auth enable", every client with a certificate has full access.
+# With client-cert-auth, the certificate's common name is the user name.
 cert-file: /etc/holdfast/n1.crt
 key-file: /etc/holdfast/n1.key
 trusted-ca-file: /etc/holdfast/ca.crt
@@ -35,14 +37,15 @@ peer-cert-file: /etc/holdfast/n1.crt
 peer-key-file: /etc/holdfast/n1.key
 peer-trusted-ca-file: /etc/holdfast/ca.crt
 
-# Continuous backup: the leader saves snapshots and the log of all writes. Only a shared mount or
-# s3://bucket/path survives the loss of the machines. Allow space for 24 snapshots and a day of writes.
-snapshot-location: /var/backups/holdfast
-snapshot-log-interval: 10s
-snapshot-interval: 1h
-snapshot-retain: 24
-# Encrypts the backup, and needs a new location. Losing the key loses the backup. Create it with "holdfast keygen --snapshot".
-# snapshot-key-file: /etc/holdfast/backup.key
+# Continuous backup: the leader saves snapshots and the log of all writes. The bucket's credentials are in
+# holdfast.env. The location can also be a directory, which must be a shared mount to survive the loss of the machines.
+snapshot-location: s3://bucket/prod
+# Encrypts the backup. Losing the key loses the backup. Create it with "holdfast keygen --snapshot".
+snapshot-key-file: /etc/holdfast/backup.key
+# Allow space for 24 snapshots and a day of writes.
+#snapshot-log-interval: 10s
+#snapshot-interval: 1h
+#snapshot-retain: 24
 
 # Certificate revocation lists, created by "holdfast cert revoke".
 #client-crl-file: /etc/holdfast/ca.crl
