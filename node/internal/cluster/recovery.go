@@ -235,6 +235,10 @@ func (r *Recovery) findSelf() error {
 }
 
 func (r *Recovery) errNoData() error {
+	if former, _ := datadir.FormerDirs(r.dir); len(former) > 0 { // after an error, the general advice applies
+		return fmt.Errorf("%s: %w, but older data was set aside in %s; recover a different member, or specify such a directory with --data-dir",
+			r.dir, ErrNoData, strings.Join(former, ", "))
+	}
 	return fmt.Errorf("%s: %w: this member never received data from its peers; recover a different member, or start a new cluster with empty data directories",
 		r.dir, ErrNoData)
 }

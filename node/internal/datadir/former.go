@@ -21,6 +21,9 @@ import (
 // leftPrefix is the name prefix of the subdirectories that hold a former member's data.
 const leftPrefix = "left-"
 
+// retiredPrefix precedes the name of such a subdirectory once only an operator can use or delete it.
+const retiredPrefix = "older-"
+
 // formerPattern matches the names of these subdirectories.
 var formerPattern = regexp.MustCompile("^" + leftPrefix + `[0-9a-f]{8}(-\d+)?$`)
 
@@ -112,8 +115,33 @@ func SetAsideStopped(dir string) (former string, err error) {
 	if err := d.Lock(); err != nil {
 		return "", err
 	}
-	former, err = SetAside(dir)
+	if err = retireFormerDirs(dir); err == nil {
+		former, err = SetAside(dir)
+	}
 	return former, errors.Join(err, d.Close())
+}
+
+// retireFormerDirs renames the subdirectories that a complete member in dir supersedes. Once that member is set aside too,
+// [CompleteCopy] could not choose among them.
+func retireFormerDirs(dir string) error {
+	id, hasLog, err := LoadIdentity(dir)
+	if err != nil || !hasLog || id.JoinAddr != "" {
+		return err
+	}
+	copies, err := FormerDirs(dir)
+	if err != nil {
+		return err
+	}
+	for _, path := range copies {
+		retired := filepath.Join(dir, retiredPrefix+filepath.Base(path))
+		for exists(retired) {
+			retired = filepath.Join(dir, retiredPrefix+filepath.Base(retired))
+		}
+		if err := durable.Rename(path, retired); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(dir)
 }
 
 // unusedFormerDir returns a subdirectory of dir that is named after the lineage and holds no member's data. If

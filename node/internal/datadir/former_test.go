@@ -43,6 +43,21 @@ func TestOnlyMatchingFormerDataIsRecoveredOrDeleted(t *testing.T) {
 	require.Equal(t, []string{complete, foreign}, kept)
 }
 
+func TestLatestDataThatWasSetAsideCanBeRecovered(t *testing.T) {
+	dir := t.TempDir()
+	const recoveries = 4
+	for i := range byte(recoveries) {
+		createMember(t, dir, Identity{Lineage: kernel.Lineage{1 + i%2}})
+		former, err := SetAsideStopped(dir)
+		require.NoError(t, err)
+		require.Equal(t, former, CompleteCopy(dir))
+		require.NoError(t, openAndClose(dir))
+	}
+	kept, err := filepath.Glob(filepath.Join(dir, "*left-*", memberDir, idFile))
+	require.NoError(t, err)
+	require.Len(t, kept, recoveries)
+}
+
 func TestUnreadableFormerDataIsKept(t *testing.T) {
 	dir := t.TempDir()
 	id := createMember(t, dir, Identity{Lineage: kernel.Lineage{1}})
