@@ -138,6 +138,9 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		assert.Error(t, err, values)
 		assert.Contains(t, output, want, values)
 	}
+	output, err := helm("template", "", "--name-template=1st")
+	assert.Error(t, err)
+	assert.Contains(t, output, "begins with a letter")
 }
 
 // In Kubernetes, a rule without sources allows every source.

@@ -1,8 +1,8 @@
 {{- /* Rejects the values that values.schema.json cannot check, or cannot explain. It renders nothing. */}}
 {{- $name := include "holdfast.name" . }}
 
-{{- if gt (len $name) 44 }}
-  {{- fail (printf "the name %q is too long for the names of the pods and Jobs; use a release name of at most 35 characters" $name) }}
+{{- if not (regexMatch `^[a-z][a-z0-9-]{0,43}$` $name) }}
+  {{- fail (printf "%q cannot be the name of the Services and Jobs; use a release name that begins with a letter, and has at most 35 letters, digits and hyphens" $name) }}
 {{- end }}
 {{- if not .Values.image.repository }}
   {{- fail "image.repository is required; build the image and push it to your registry (see docs/guides/helm.md)" }}
@@ -49,11 +49,19 @@
   {{- fail (printf "recoverFrom must be the name of a pod, from %s-0 to %s-%d" $name $name $last) }}
 {{- end }}
 
-{{- /* The ConfigMap has the installed number, even while the cluster is stopped. "helm template" cannot read it. */}}
+{{- /* The remaining checks read the cluster, so "helm template" skips them. */}}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "replicaCount" "0" | int }}
-{{- if and (not .Values.restore.lineage) (ge $installed (mul 2 .Values.replicaCount)) }}
-  {{- fail (printf "%d of %d members are not a quorum; lower replicaCount by two at a time (see docs/guides/helm.md#scaling)" (int .Values.replicaCount) $installed) }}
+{{- if ge $installed (mul 2 .Values.replicaCount) }}
+  {{- fail (printf "%d of %d members are not a quorum; lower replicaCount by two, and remove the stopped members before you lower it again (see docs/guides/helm.md#scaling)" (int .Values.replicaCount) $installed) }}
 {{- end }}
-{{- if and .Values.recoverFrom (gt $installed (int .Values.replicaCount)) }}
-  {{- fail (printf "recoverFrom must set the data of all %d members aside; lower replicaCount only after the recovery" $installed) }}
+{{- if and (or .Values.recoverFrom .Values.restore.lineage) (gt $installed (int .Values.replicaCount)) }}
+  {{- fail (printf "the Jobs must run on the volumes of all %d members; lower replicaCount only afterward" $installed) }}
+{{- end }}
+{{- /* Helm does not delete the Jobs of a failed upgrade, and a failed Job leaves the volumes in different states. */}}
+{{- range lookup "batch/v1" "Job" .Release.Namespace "" | dig "items" list }}
+  {{- $labels := .metadata.labels | default dict }}
+  {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") "holdfast") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+  {{- if and $isOwn (not (dig "status" "succeeded" 0 .)) }}
+    {{- fail (printf "the Job %s has not completed; wait for it, or read docs/guides/helm.md#failed-jobs before you delete the Jobs" .metadata.name) }}
+  {{- end }}
 {{- end }}

@@ -38,7 +38,7 @@ spec:
     matchLabels: {{ $selector }}
   policyTypes: [Ingress]
   ingress:
-    # The other members, and the Job that checks for a quorum before a recovery.
+    # The other members, and the Jobs, which would otherwise wait for them.
     - from:
         - podSelector:
             matchLabels: {{ include "holdfast.labels" . | fromYaml | toJson }}

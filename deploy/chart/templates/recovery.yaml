@@ -68,8 +68,8 @@ template:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  # A Job cannot be changed, so another spec needs another name.
-  name: {{ $pod }}-{{ $action }}-{{ sha256sum $spec | trunc 6 }}
+  # A Job cannot be changed, and one that remains from a failed upgrade would not run again.
+  name: {{ $pod }}-{{ $action }}-{{ print $.Release.Revision $spec | sha256sum | trunc 6 }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "holdfast.labels" $ | nindent 4 }}
 spec: {{- $spec | trim | nindent 2 }}

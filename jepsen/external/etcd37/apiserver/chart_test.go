@@ -162,12 +162,23 @@ func (r *release) helmLine(values ...string) string {
 	return fmt.Sprintf("%s upgrade --install holdfast %s --set %s", *helm, r.chart, strings.Join(slices.Concat(r.values, values), ","))
 }
 
-func (r *release) upgrade(values ...string) { r.apply(r.helmLine(values...)) }
-
-// apply runs a command from helmLine, and waits for the pods and the Jobs.
-func (r *release) apply(line string) {
+// upgrade installs or upgrades the release, and waits for the members.
+func (r *release) upgrade(values ...string) {
 	r.t.Helper()
-	require.NotContains(r.t, r.shell(line+" --wait --wait-for-jobs"), "PodSecurity")
+	require.NotContains(r.t, r.shell(r.helmLine(values...)+" --wait"), "PodSecurity")
+}
+
+// runJobs runs a command from helmLine that stops the members, and waits for the Jobs.
+func (r *release) runJobs(line string) {
+	r.t.Helper()
+	require.NotContains(r.t, r.shell(line), "PodSecurity")
+	r.shell("kubectl wait --for=condition=complete job -l app.kubernetes.io/instance=holdfast --timeout 5m")
+}
+
+// abandonJobs deletes Jobs that cannot complete. Until then, the members must not start.
+func (r *release) abandonJobs() {
+	require.Contains(r.t, r.shell("! "+r.helmLine("replicaCount=5")), "has not completed")
+	r.shell("kubectl delete jobs -l app.kubernetes.io/instance=holdfast --cascade=foreground")
 }
 
 func (r *release) awaitHealthy(voters int) {
@@ -223,6 +234,11 @@ func (r *release) loseVolumes(numbers ...int) {
 	}
 }
 
+func (r *release) stopMembers() {
+	r.shell(`kubectl scale statefulset holdfast --replicas=0
+		kubectl wait --for=delete pod -l app.kubernetes.io/component=member --timeout=2m`)
+}
+
 // volumeFiles returns the files that match a pattern in the data directory of a member.
 func (r *release) volumeFiles(member int, pattern string) []string {
 	volume := r.shell(fmt.Sprintf("kubectl get pvc data-holdfast-%d -o jsonpath={.spec.volumeName}", member))
@@ -248,12 +264,13 @@ func (r *release) recoverQuorum() {
 		survivor, other = other, survivor
 	}
 
-	// A wrong choice must leave the data recoverable.
-	r.shell(r.helmLine("replicaCount=5,recoverFrom=holdfast-0"))
+	// A wrong choice must leave the data recoverable. Helm no longer tracks the Jobs of an upgrade that has timed out.
+	r.shell("! " + r.helmLine("replicaCount=5,recoverFrom=holdfast-0") + " --wait --wait-for-jobs --timeout 5s")
 	awaitOutput(r.t, "no cluster data found", logsOfJobs...)
 	require.Eventually(r.t, func() bool { return len(r.volumeFiles(survivor, "left-*/member/id")) == 1 }, stepTimeout, time.Second)
+	r.abandonJobs()
 
-	r.upgrade(fmt.Sprint("replicaCount=5,recoverFrom=holdfast-", survivor))
+	r.runJobs(r.helmLine(fmt.Sprint("replicaCount=5,recoverFrom=holdfast-", survivor)))
 	r.upgrade("replicaCount=5")
 	r.awaitHealthy(5)
 	require.NotEmpty(r.t, r.volumeFiles(other, "left-*/member/log/*"), "the other survivor's data was deleted")
@@ -261,7 +278,7 @@ func (r *release) recoverQuorum() {
 
 var logsOfJobs = []string{"kubectl", "logs", "--selector=app.kubernetes.io/component=recovery", "--all-containers"}
 
-// restoreAfterTotalLoss loses all five volumes, and restores three members to the moment before an unwanted deletion.
+// restoreAfterTotalLoss loses all five volumes, and restores them to the moment before an unwanted deletion.
 func (r *release) restoreAfterTotalLoss() {
 	t := r.t
 	moment := time.Now().Add(time.Second).Truncate(time.Second)
@@ -277,25 +294,31 @@ func (r *release) restoreAfterTotalLoss() {
 	lineage := r.find(`lineage (\w+),.* `+backedUp, r.shell(strings.Join(list, " ")))
 	restore := fmt.Sprintf(" --set-string restore.lineage=%s,restore.at=%s", lineage, moment.UTC().Format(time.RFC3339))
 
-	// A restore must not touch volumes with data.
+	// A restore must not touch volumes with data, and can be abandoned after it has filled another volume.
+	r.stopMembers()
+	require.NoError(t, os.RemoveAll(r.volumeFiles(0, "")[0]))
 	r.shell(r.helmLine("replicaCount=5") + restore)
-	for i := range 5 {
-		awaitOutput(t, "already contains data", "sh", "-c", fmt.Sprintf("%s --prefix | grep ^.pod/holdfast-%d-", strings.Join(logsOfJobs, " "), i))
+	for i, want := range []string{"Restored", "already contains data", "already contains data", "already contains data", "already contains data"} {
+		awaitOutput(t, want, "sh", "-c", fmt.Sprintf("%s --prefix | grep ^.pod/holdfast-%d-", strings.Join(logsOfJobs, " "), i))
 	}
+	r.abandonJobs()
+	r.shell("kubectl delete pvc data-holdfast-0")
 	r.upgrade("replicaCount=5")
 	r.awaitHealthy(5)
 	require.Len(t, r.read(), 1)
 
 	r.loseVolumes(0, 1, 2, 3, 4)
+	r.stopMembers() // a new pod that has met an old member would wait even without a backup
+	r.shell("kubectl scale statefulset holdfast --replicas=5")
 	for i := range 5 {
 		awaitOutput(t, "holds the backup of an earlier cluster", "kubectl", "logs", fmt.Sprint("holdfast-", i))
 		require.Empty(t, r.volumeFiles(i, "member/log"))
 	}
 	require.NotContains(t, r.shell("kubectl get pods"), "1/1")
 
-	r.apply(r.helmLine() + restore)
-	r.upgrade()
-	r.awaitHealthy(3)
+	r.runJobs(r.helmLine("replicaCount=5") + restore)
+	r.upgrade("replicaCount=5")
+	r.awaitHealthy(5)
 	r.requireWrites()
 	require.Len(t, r.read(), int(deleted.Deleted), "the restore has other keys than its moment")
 	r.whileWriting("restored", func() {})
