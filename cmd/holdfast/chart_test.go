@@ -123,7 +123,7 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"replicaCount=4":                                        "replicaCount",
 		"replicas=5":                                            "replicas",
 		"resources.limits.cpu=1":                                "cpu",
-		"persistence.size=8":                                    "size",
+		"persistence.size=8GB":                                  "such as 512Mi or 8Gi",
 		"tls.enabled=false,tls.clientCertAuth=true":             "require tls.enabled",
 		"tls.issuerRef.kind=Issuer":                             "tls.issuerRef.name is required",
 		"settings.force-new-cluster=true":                       "settings.force-new-cluster is not allowed",

@@ -10,6 +10,11 @@
 {{- if not .Values.backup.location }}
   {{- fail "backup.location is required; set it to s3://BUCKET/PATH, or to \"none\" to run without a backup" }}
 {{- end }}
+{{- range $value, $size := dict "persistence.size" .Values.persistence.size "resources.requests.memory" .Values.resources.requests.memory "resources.limits.memory" .Values.resources.limits.memory }}
+  {{- if not (regexMatch `^[0-9.]+[MGT]i?$` $size) }}
+    {{- fail (printf "%s is %q; use a size such as 512Mi or 8Gi" $value $size) }}
+  {{- end }}
+{{- end }}
 {{- if and (not .Values.tls.enabled) (or .Values.tls.secretName .Values.tls.issuerRef .Values.tls.clientCertAuth) }}
   {{- fail "tls.secretName, tls.issuerRef and tls.clientCertAuth require tls.enabled" }}
 {{- end }}

@@ -54,8 +54,8 @@ template:
           {{- if ne .pod $values.recoverFrom }}
           - --set-aside
           {{- end }}
-          {{- end }}
         env: {{- include "holdfast.env" $root | nindent 10 }}
+          {{- end }}
         {{- include "holdfast.container" $root | nindent 8 }}
 {{- end }}
 

@@ -35,7 +35,7 @@ func (c *Config) CheckNoBackup(ctx context.Context) error {
 			c.Location, err)
 	case len(catalog) > 0:
 		return fmt.Errorf("%s holds the backup of an earlier cluster; start that cluster's members if they still have their data, or else restore the backup "+
-			"(see docs/guides/disaster.md); for a new, empty cluster, use another --snapshot-location", c.Location)
+			"(see docs/guides/disaster.md or helm.md); for a new, empty cluster, use another --snapshot-location", c.Location)
 	}
 	return nil
 }
