@@ -133,7 +133,7 @@ func (f *formation) drawWrongFlags(m *machine) {
 		return
 	}
 	switch requiresAuth := w.watchAuthentication(); {
-	case requiresAuth() && w.plan.InitialPassword:
+	case requiresAuth() && w.plan.HasInitialPassword():
 		m.wrong.settings = note.Overrides{"InitialRootPassword": oneOf(r, "", "stale")}
 		m.wrong.excludes = requiresAuth
 	case requiresAuth():

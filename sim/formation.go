@@ -77,7 +77,7 @@ const lateDivisor = 4
 func newFormation(s *scenario) *formation {
 	w := s.w
 	setup := &s.w.plan.Formation
-	startsSecured := setup.Mode == plan.FormHTTP || w.plan.InitialPassword
+	startsSecured := setup.Mode == plan.FormHTTP || w.plan.HasInitialPassword()
 	f := &formation{s: s, w: w, removable: map[string]bool{}, secured: startsSecured && !w.plan.HasUsers()}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {

@@ -120,7 +120,7 @@ func (m *machine) environment() (env []string) {
 			Disk:   d.between(forCapacity, who, 1, p.MinCapacityBytes, 8*p.Knobs.QuotaBytes),
 		}
 	}
-	if member && p.InitialPassword {
+	if member && p.HasInitialPassword() {
 		overrides["InitialRootPassword"] = jepsen.Root
 	} else if m.node != nil {
 		overrides["JoinCredential"] = node.Credential{Authorization: jepsen.Authorization(jepsen.Root)}

@@ -31,7 +31,7 @@ func Draw(o Options) Plan {
 	p.drawEnvironment(s)
 	p.drawScheduling(s, o.Schedule)
 	p.drawWorkloads(s, kind, o.Workloads)
-	p.InitialPassword = p.allowsInitialPassword() && !o.MixedVersions && s.enables("initial password", 40)
+	p.InitialPassword = !o.MixedVersions && s.enables("initial password", 40)
 	p.drawClients(s, kind)
 	p.drawTimers(s)
 	p.drawLog(s)

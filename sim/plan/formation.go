@@ -85,10 +85,10 @@ func (p *Plan) drawFormation(s seed, mode string) {
 // Forms reports whether the nodes discover their cluster by gossip.
 func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 
-// allowsInitialPassword reports whether the clients can use a cluster that starts with authentication: they have credentials,
-// or the operator of a formation disables it. The bootstrap API rejects a server with the password.
-func (p *Plan) allowsInitialPassword() bool {
-	return (p.HasUsers() || p.Forms()) && p.Formation.Mode != FormHTTP
+// HasInitialPassword reports whether p.InitialPassword applies. The clients must have credentials, or the operator of a formation
+// must disable authentication. The bootstrap API rejects a server with the password.
+func (p *Plan) HasInitialPassword() bool {
+	return p.InitialPassword && (p.HasUsers() || p.Forms()) && p.Formation.Mode != FormHTTP
 }
 
 // formationBounds returns the valid ranges of the formation's fields. In a static cluster, all must be zero.
@@ -110,9 +110,6 @@ func (p *Plan) formationBounds() []bound {
 }
 
 func (p *Plan) checkFormation() error {
-	if p.InitialPassword && !p.allowsInitialPassword() {
-		return fmt.Errorf("plan: initial_password requires the workload access, or a formation mode other than %s", FormHTTP)
-	}
 	if p.Forms() &&
 		(!slices.Contains(FormationModes(), p.Formation.Mode) || p.Spares > 0 || len(p.Upgrades) > 0 ||
 			len(p.Workloads) == 0) {

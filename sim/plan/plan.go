@@ -24,7 +24,7 @@ type Plan struct {
 	Spares int `json:"spares,omitempty"`
 	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
-	// InitialPassword gives all members --initial-root-password-file.
+	// InitialPassword gives all members --initial-root-password-file, if the rest of the plan allows it; see HasInitialPassword.
 	InitialPassword bool `json:"initial_password,omitempty"`
 	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
 	// delayed by up to an additional TailMax.
@@ -234,7 +234,7 @@ func (p *Plan) Lines() []string {
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())
 	}
-	if p.InitialPassword {
+	if p.HasInitialPassword() {
 		lines = append(lines, "the members have an initial root password")
 	}
 	if p.AimedRequests {

@@ -59,6 +59,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.RoundNanos = 0 },
 		func(p *plan.Plan) { p.AimedRequests = false },
 		func(p *plan.Plan) { p.Formation.WrongFlags = false },
+		func(p *plan.Plan) { p.InitialPassword = false },
 	} {
 		c := clone(d)
 		change(&c.Plan)
