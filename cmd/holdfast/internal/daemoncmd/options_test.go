@@ -172,6 +172,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		Encrypt:             [][]byte{{1}},
 		BackupDirs:          []string{"/srv/backup"},
 		JoinAuthorization:   "Bearer t",
+		InitialRootPassword: "secret",
 		Datacenter:          "west",
 		ListenClientURLs:    []string{"http://10.0.0.1:1"},
 		V3Limits:            mvcc.Limits{TxnOps: 5},
