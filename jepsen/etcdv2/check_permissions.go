@@ -76,11 +76,15 @@ type permissionCheck struct {
 // checkStartsClosed checks that no client was served from the initial state, in which authentication is disabled. Any later
 // state without authentication needs an authorized request; see checkAccess.
 func (k *permissionCheck) checkStartsClosed() {
-	enabledAt := uint64(math.MaxUint64)
-	if i := slices.IndexFunc(k.states, func(s accessState) bool { return !s.empty() }); i >= 0 && k.states[i].Is.Enabled {
-		enabledAt = k.states[i].from
-	} else if i >= 0 && k.states[i].Is.Revision > 1 {
-		return // the first change was not reported by itself
+	const never = math.MaxUint64
+	enabledAt := uint64(never)
+	firstChange := slices.IndexFunc(k.states, func(s accessState) bool { return !s.empty() })
+	switch {
+	case firstChange < 0:
+	case k.states[firstChange].Is.Enabled:
+		enabledAt = k.states[firstChange].from
+	case k.states[firstChange].Is.Revision > 1:
+		return // the first report includes later changes
 	}
 	for _, history := range []jepsen.History{k.run.History, k.run.V3, k.run.Management} {
 		for i := range history {
@@ -89,7 +93,7 @@ func (k *permissionCheck) checkStartsClosed() {
 				continue
 			}
 			servedBefore := o.RaftIndex > 0 && o.RaftIndex < enabledAt
-			if servedBefore || enabledAt == math.MaxUint64 && !o.Op.Manages() {
+			if servedBefore || enabledAt == never && !o.Op.Manages() {
 				k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
 					"%s as %s was served before authentication was enabled, although all initial members had an initial root password",
 					k.run.Describe(o), describeUser(o.User))

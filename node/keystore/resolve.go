@@ -40,7 +40,8 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	}
 	switch {
 	case errors.Is(storeErr, errNoState):
-		return "", reject(NotFound, // a server without a cluster must be able to use a bucket whose credentials are partly optional
+		// A server lists its bucket before it has a cluster, and an optional credential may then be absent.
+		return "", reject(NotFound,
 			"secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
 	case errors.Is(storeErr, errNotStored):
