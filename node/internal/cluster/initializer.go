@@ -173,8 +173,8 @@ func (in *initializer) enableAuthCommand() kernel.Command {
 // warnIfOpen logs a warning if the cluster does not require authentication, despite Config.InitialRootHash.
 func (in *initializer) warnIfOpen() {
 	if in.cfg.InitialRootHash != "" && !in.replica.Access().Enabled {
-		in.cfg.Log.Warnf("authentication is disabled, so every client has full access; --initial-root-password-file does not change " +
-			"an existing or restored cluster; run 'holdfast user add root' and 'holdfast auth enable' (see docs/guides/security.md)")
+		in.cfg.Log.Warnf("authentication is disabled, so every client has full access; --initial-root-password-file applies only to " +
+			"a new cluster whose initial members all have it; run 'holdfast user add root' and 'holdfast auth enable' (see docs/guides/security.md)")
 	}
 }
 

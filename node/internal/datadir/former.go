@@ -108,8 +108,14 @@ func SetAsideStopped(dir string) (former string, err error) {
 	if _, err := Check(dir); err != nil {
 		return "", err
 	}
-	if _, err := os.Stat(dir); err != nil || !HasMember(dir) {
+	if _, err := os.Stat(dir); err != nil {
 		return "", err
+	}
+	if HasEtcdData(dir) {
+		return "", fmt.Errorf("%s: %w: it contains etcd data; rename the directory instead", dir, ErrNotDataDirectory)
+	}
+	if !HasMember(dir) {
+		return "", nil
 	}
 	d := New(dir)
 	if err := d.Lock(); err != nil {
