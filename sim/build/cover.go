@@ -32,12 +32,12 @@ var (
 
 // storeFolders lists the folders of the production packages in the guest.
 func (b *Options) storeFolders(ctx context.Context) (folders []string, err error) {
-	imports, err := b.dependencies(ctx)
+	packages, err := goList[listedPackage](ctx, b.Dir, "-deps", "-json=ImportPath", b.Package)
 	if err != nil {
 		return nil, fmt.Errorf("list the packages of the guest: %w", err)
 	}
-	for _, pkg := range imports {
-		folder, ours := strings.CutPrefix(pkg, "holdfast/")
+	for _, p := range packages {
+		folder, ours := strings.CutPrefix(p.ImportPath, "holdfast/")
 		if top, _, _ := strings.Cut(folder, "/"); ours && top != "sim" && top != "jepsen" {
 			folders = append(folders, folder)
 		}

@@ -1,6 +1,7 @@
 package interrupt
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -8,12 +9,13 @@ import (
 	"go/token"
 	"go/types"
 	"hash/fnv"
+	"slices"
 	"strings"
 
 	"holdfast/sim/patch"
 )
 
-// ErrSource is wrapped by the error that [File] returns if it cannot parse the source.
+// ErrSource is wrapped by the error for a source file that cannot be parsed.
 var ErrSource = errors.New("insert interrupts")
 
 // Raft is the path of the Raft module, which is also instrumented.
@@ -35,32 +37,68 @@ func Folders() []string {
 // File returns source with preemption points inserted, preserving line numbers. A point's ID depends only on its
 // folder, its function and its position within that function, so editing one function does not renumber the points of
 // others.
-func File(folder, source string) (string, error) {
-	files := token.NewFileSet()
-	parsed, err := parser.ParseFile(files, folder, source, parser.SkipObjectResolution)
+func File(folder, source string) (string, error) { return (&inserter{}).file(folder, source) }
+
+// ProgramFile is like [File], for programs other than Holdfast. It also instruments the functions of sync/atomic, such
+// as atomic.AddInt64, and function literals in package-level variables. It adds a point before each atomic write, and
+// preempts long loops. In Holdfast, this would change the run of every known seed.
+func ProgramFile(folder, source string) (string, error) {
+	return (&inserter{extended: true}).file(folder, source)
+}
+
+// runtimeName is the name under which a file imports package runtime. It must not collide with a name in the program.
+const runtimeName = "simulatedRuntime_"
+
+type inserter struct {
+	extended   bool // insert the additional points of ProgramFile
+	files      *token.FileSet
+	function   string
+	points     int
+	insertions []patch.Insertion
+	iterate    string // the name of this file's iterateFunction
+	loops      bool   // iterate is called
+}
+
+// iterateFunction is called in each iteration of a loop that could be endless. Like the standard runtime, it occasionally
+// preempts the loop. It also reads the clock, because the host cannot collect garbage between host calls: an endless loop
+// without them would freeze the whole host, including any watchdog.
+const iterateFunction = `
+var %[1]sCount uint16
+
+func %[1]s() {
+	if %[1]sCount++; %[1]sCount == 0 {
+		simulatedTime_.Now()
+		` + runtimeName + `.Gosched()
+	}
+}
+`
+
+func (in *inserter) file(folder, source string) (string, error) {
+	in.files = token.NewFileSet()
+	parsed, err := parser.ParseFile(in.files, folder, source, parser.SkipObjectResolution)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrSource, err)
 	}
-	in := &inserter{files: files}
+	in.iterate = fmt.Sprintf("simulatedIteration_%x", sha256.Sum224([]byte(source)))
 	for _, d := range parsed.Decls {
+		in.points = 0
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
 			in.function = folder + source[in.offset(f.Pos()):in.offset(f.Body.Pos())]
-			in.points = 0
 			ast.Inspect(f.Body, in.visit)
+		} else if in.extended {
+			in.function = folder + source[in.offset(d.Pos()):in.offset(d.End())]
+			ast.Inspect(d, in.visit)
 		}
 	}
 	if len(in.insertions) == 0 {
 		return source, nil
 	}
-	in.insert(parsed.Name.End(), `; import interrupts "runtime"`)
+	in.insert(parsed.Name.End(), "; import "+runtimeName+` "runtime"`)
+	if in.loops {
+		in.insert(parsed.Name.End(), `; import simulatedTime_ "time"`)
+		source += fmt.Sprintf(iterateFunction, in.iterate)
+	}
 	return patch.Insert(source, in.insertions), nil
-}
-
-type inserter struct {
-	files      *token.FileSet
-	function   string
-	points     int
-	insertions []patch.Insertion
 }
 
 func (in *inserter) offset(at token.Pos) int { return in.files.Position(at).Offset }
@@ -74,7 +112,7 @@ func (in *inserter) add(at token.Pos, before, after string) {
 	h := fnv.New32a()
 	fmt.Fprint(h, in.function, in.points)
 	in.points++
-	in.insert(at, fmt.Sprintf("%sinterrupts.Interrupt(%d)%s", before, h.Sum32(), after))
+	in.insert(at, fmt.Sprintf("%s%s.Interrupt(%d)%s", before, runtimeName, h.Sum32(), after))
 }
 
 func (in *inserter) visit(n ast.Node) bool {
@@ -85,8 +123,13 @@ func (in *inserter) visit(n ast.Node) bool {
 		in.list(n.Body)
 	case *ast.CommClause:
 		in.list(n.Body)
+	case *ast.ForStmt:
+		if in.extended {
+			in.loops = true
+			in.insert(n.Body.Lbrace+1, " "+in.iterate+"(); ")
+		}
 	case *ast.IfStmt:
-		if readsAtomic(n.Cond) || n.Init != nil && readsAtomic(n.Init) {
+		if in.readsAtomic(n.Cond) || n.Init != nil && in.readsAtomic(n.Init) {
 			in.add(n.Body.Lbrace+1, " ", "; ")
 		}
 	}
@@ -97,26 +140,40 @@ func (in *inserter) list(statements []ast.Stmt) {
 	for _, s := range statements {
 		switch s := s.(type) {
 		case *ast.ExprStmt:
-			if name := method(s.X); name == "Lock" || name == "RLock" {
+			if name := in.method(s.X); name == "Lock" || name == "RLock" {
 				in.add(s.Pos(), "", "; ")
-			} else if publishes(s.X) {
+			} else if in.publishes(s.X) {
+				if in.extended && name != "Unlock" && name != "RUnlock" {
+					in.addBefore(s.X.(*ast.CallExpr))
+				}
 				in.add(s.End(), "; ", "")
 			}
 		case *ast.DeferStmt:
-			if publishes(s.Call) {
+			if in.publishes(s.Call) {
 				in.add(s.Pos(), "defer ", "; ") // deferred first, so that it runs after the original call
 			}
 		case *ast.AssignStmt:
-			if readsAtomic(s) {
+			if in.readsAtomic(s) {
 				in.add(s.End(), "; ", "")
 			}
 		}
 	}
 }
 
+// addBefore inserts a point before a call. If the arguments read an atomic, as in n.Store(n.Load() + 1), the call is
+// deferred, so that they are evaluated before the point.
+func (in *inserter) addBefore(call *ast.CallExpr) {
+	if !slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return in.readsAtomic(arg) }) {
+		in.add(call.Pos(), "", "; ")
+		return
+	}
+	in.insert(call.Pos(), "func() { defer ")
+	in.add(call.End(), "; ", " }()")
+}
+
 // publishes reports whether an expression releases a lock or writes an atomic.
-func publishes(e ast.Expr) bool {
-	switch method(e) {
+func (in *inserter) publishes(e ast.Expr) bool {
+	switch in.method(e) {
 	case "Unlock", "RUnlock", "Store", "Add", "Swap", "CompareAndSwap":
 		return true
 	}
@@ -124,13 +181,13 @@ func publishes(e ast.Expr) bool {
 }
 
 // readsAtomic reports whether a condition or an assignment uses the value of an atomic.
-func readsAtomic(code ast.Node) (reads bool) {
+func (in *inserter) readsAtomic(code ast.Node) (reads bool) {
 	ast.Inspect(code, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncLit: // function literals are instrumented separately
 			return false
 		case *ast.CallExpr:
-			switch method(n) {
+			switch in.method(n) {
 			case "Load", "Swap", "CompareAndSwap":
 				reads = true
 			case "Add": // match only ±1, to exclude time.Time.Add
@@ -142,12 +199,22 @@ func readsAtomic(code ast.Node) (reads bool) {
 	return reads
 }
 
-// method returns the name of the method that e calls, or "" if e is not a method call.
-func method(e ast.Expr) string {
-	if call, ok := e.(*ast.CallExpr); ok {
-		if f, ok := call.Fun.(*ast.SelectorExpr); ok {
-			return f.Sel.Name
-		}
+// method returns the name of the method that e calls, or "" if e is not a method call. For a function of sync/atomic, it
+// returns a method that reads and writes in the same way.
+func (in *inserter) method(e ast.Expr) string {
+	call, ok := e.(*ast.CallExpr)
+	if !ok {
+		return ""
 	}
-	return ""
+	switch f, ok := call.Fun.(*ast.SelectorExpr); {
+	case !ok:
+		return ""
+	case !in.extended || types.ExprString(f.X) != "atomic":
+		return f.Sel.Name
+	case strings.HasPrefix(f.Sel.Name, "Load"):
+		return "Load"
+	case strings.HasPrefix(f.Sel.Name, "Store"):
+		return "Store"
+	}
+	return "Swap"
 }

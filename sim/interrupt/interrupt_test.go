@@ -2,6 +2,7 @@ package interrupt
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -60,11 +61,15 @@ func plain() {}
 
 var number = regexp.MustCompile(`Interrupt\((\d+)\)`)
 
+func abbreviate(source string) string {
+	return strings.ReplaceAll(number.ReplaceAllString(source, "Interrupt(N)"), runtimeName, "interrupts")
+}
+
 // File inserts a uniquely numbered call at each synchronization point and preserves line numbers.
 func TestRewriteInsertsPreemptionPoints(t *testing.T) {
 	got, err := File("x", before)
 	require.NoError(t, err)
-	assert.Equal(t, after, number.ReplaceAllString(got, "Interrupt(N)"))
+	assert.Equal(t, after, abbreviate(got))
 	seen := map[string]bool{}
 	for _, m := range number.FindAllStringSubmatch(got, -1) {
 		seen[m[1]] = true
@@ -75,4 +80,19 @@ func TestRewriteInsertsPreemptionPoints(t *testing.T) {
 	assert.Equal(t, "package a\n\nfunc plain() {}\n", same)
 	_, err = File("x", "package")
 	require.ErrorIs(t, err, ErrSource)
+}
+
+func TestProgramFileInsertsMorePoints(t *testing.T) {
+	for source, want := range map[string]string{
+		"func f() { v := atomic.LoadInt64(&n) }":  "func f() { v := atomic.LoadInt64(&n); P }",
+		"func f() { atomic.AddInt64(&n, 2) }":     "func f() { P; atomic.AddInt64(&n, 2); P }",
+		"func f() { done.Store(true) }":           "func f() { P; done.Store(true); P }",
+		"func f() { n.Store(n.Load() + 1) }":      "func f() { func() { defer n.Store(n.Load() + 1); P }(); P }",
+		"var f = func() { m.Lock(); m.Unlock() }": "var f = func() { P; m.Lock(); m.Unlock(); P }",
+	} {
+		got, err := ProgramFile("x", "package a\n"+source)
+		require.NoError(t, err)
+		_, got, _ = strings.Cut(abbreviate(got), "\n")
+		assert.Equal(t, want, strings.ReplaceAll(got, "interrupts.Interrupt(N)", "P"))
+	}
 }
