@@ -46,7 +46,7 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(
 			_ context.Context, mod api.Module, stack []uint64,
 		) {
-			p := e.world.current
+			p := e.world.current.Load()
 			p.enter()
 			for i := range f.args {
 				stack[i] = uint64(uint32(stack[i])) // the upper half of an i32's slot is undefined
@@ -224,7 +224,7 @@ func (e *Runtime) exportWASI(ctx context.Context) error {
 	b := e.runtime.NewHostModuleBuilder(wasi.ModuleName)
 	wasi.NewFunctionExporter().ExportFunctions(b)
 	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {
-		p := e.world.current
+		p := e.world.current.Load()
 		p.enter()
 		stack[0] = uint64(p.poll(mod.Memory(), stack))
 	}), words(4), words(1)).Export("poll_oneoff")
@@ -246,14 +246,14 @@ func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
 func (e *Runtime) mutant(_ context.Context, mod api.Module, stack []uint64) {
 	name, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1]))
 	stack[0] = 0
-	if ok && e.world.current.hooks.Mutant(string(name)) {
+	if ok && e.world.current.Load().hooks.Mutant(string(name)) {
 		stack[0] = 1
 	}
 }
 
 func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {
 	if block, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1])); ok {
-		e.world.current.hooks.Covered(block)
+		e.world.current.Load().hooks.Covered(block)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"holdfast/sim/disk"
@@ -52,7 +53,7 @@ type World struct {
 	machines []*Machine
 	net      *Network
 	tracer   *Tracer
-	current  *Process // the process currently executing
+	current  atomic.Pointer[Process] // the process that was resumed last; Run reads it while the process runs
 	stats    Stats
 	// leak, if set, returns an offset to add to each clock reading. Tests use it to inject nondeterminism.
 	leak func(machine int, reading uint64) int64
@@ -164,6 +165,9 @@ func (w *World) Run(limit int64, stop func() bool) error {
 		return err
 	case <-time.After(lostAfter):
 		w.cfg.Runtime.lost = true
+		if p := w.current.Load(); p != nil {
+			return fmt.Errorf("the process on %s does not block: %w", p.m.Name, context.Cause(w.ctx))
+		}
 		return context.Cause(w.ctx)
 	}
 }
@@ -191,7 +195,7 @@ func (w *World) turn(p *Process) {
 	p.plan++
 	w.stats.Turns++
 	p.step(opTurn, uint64(w.now), 0, 0, nil)
-	w.current = p
+	w.current.Store(p)
 	p.coroutine.resume()
 	if p.done {
 		p.m.ended(p)
