@@ -75,10 +75,10 @@ clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
 ##@ Test a change
 
 # Tests that are slow or need other programs have the build tag "gate" or "nightly". These three groups cover all packages
-# except ./cmd/holdfast itself, which runs alone.
+# except ./cmd/holdfast itself, which runs alone, and ./docs/..., which has no such tests.
 TAGS         = gate
 SERVER_PKGS  = . ./httpd/... ./internal/... ./node/... ./wal/... ./transport/... ./cmd/holdfast/internal/...
-SIM_PKGS     = ./kernel/... ./sim/... ./docs/... ./cmd/holdfast-sim ./cmd/internal/...
+SIM_PKGS     = ./kernel/... ./sim/... ./cmd/holdfast-sim ./cmd/internal/...
 PROCESS_PKGS = ./jepsen/... ./cmd/holdfast-bench ./cmd/holdfast-jepsen ./cmd/holdfast/acceptance
 
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
@@ -86,9 +86,12 @@ TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # test starts would sleep for a second when it exits.
 RACE = GOTOOLCHAIN=go1.27.0 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
 
+# The seeds of docs/examples/register take a second each.
+EXAMPLE_SEEDS = 1-10
+
 # wal is slow and sorts last, so it would otherwise run alone at the end.
 test: ## run go test ./..., the fast tests that need only Go (about 5 minutes the first time)
-	GOGC=400 $(GO) test $(TESTFLAGS) ./wal ./...
+	GOGC=400 SIMTEST=$(EXAMPLE_SEEDS) $(GO) test $(TESTFLAGS) ./wal ./...
 
 check: test lint race sim integration ## run all checks required for a change (about 20 minutes)
 
@@ -121,6 +124,7 @@ integration: ## test the simulator, and then real processes (see docs/internals/
 
 # The tag "faults" and the module jepsen/external have little code, but need much compilation.
 nightly: TAGS = gate,nightly
+nightly: EXAMPLE_SEEDS = 1-100
 nightly: test race integration guest ## run make check and the tests that need etcd 3.4, rclone or more time (about 35 minutes)
 	$(MAKE) lint TAGS=gate,faults
 	$(GO) -C jepsen/external vet -tags $(TAGS) ./...

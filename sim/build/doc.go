@@ -1,5 +1,5 @@
 // Package build compiles guests for the simulator: Go programs for GOOS=wasip1, with a patched Go runtime and a
-// net package that uses the simulated network. [Program] builds any main package; docs/guides/engine.md is a tutorial.
+// net package that uses the simulated network. [Program] builds any main package, for packages simtest and engine.
 // The rest of the package, including [Guest], builds Holdfast's own guest.
 //
 // This package is experimental, and its API can change in any release.

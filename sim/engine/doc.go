@@ -4,7 +4,8 @@
 // A guest is an unmodified Go program, compiled for wasip1 by package build. It uses packages net, os and time and
 // random numbers as usual. A [Runtime] loads guests. A [World] holds machines, the network between
 // them and a queue of events in virtual time. The caller adds machines, starts processes, schedules faults with
-// [World.At], and calls [World.Run]. [Hooks] report what a process does. For a tutorial, see docs/guides/engine.md.
+// [World.At], and calls [World.Run]. [Hooks] report what a process does. Package simtest is easier to use; see
+// docs/guides/engine.md.
 //
 // This package is experimental, and its API can change in any release.
 //

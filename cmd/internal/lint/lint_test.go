@@ -66,7 +66,7 @@ var layers = []layer{
 	{path: "kernel", imports: []string{"kernel"}},
 	{path: "wal", imports: []string{"wal", "internal/invariant"}},
 	{path: "wal/faults", imports: nil},
-	{path: "docs/examples", imports: nil},
+	{path: "docs/examples", imports: []string{"wal", "transport"}},
 	{path: "internal", imports: []string{"internal/invariant"}},
 	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
 	{path: "internal/client", imports: []string{"kernel", "transport"}},

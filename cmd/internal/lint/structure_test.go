@@ -23,6 +23,12 @@ var boundaries = []struct {
 		except: []string{"holdfast/sim/engine", "holdfast/sim/disk"},
 		advice: "the engine must not depend on the store",
 	},
+	{
+		from:   "holdfast/sim/simtest",
+		denied: module,
+		except: []string{"holdfast/sim/engine", "holdfast/sim/build"},
+		advice: "a user's test must not depend on the store",
+	},
 	{from: "holdfast/sim/disk", denied: module, except: []string{"holdfast/sim/disk"}, advice: "the engine must not depend on the store"},
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 // supportedPackages lists the packages whose whole API is supported according to docs/guides/go.md.
-var supportedPackages = []string{module, module + "/httpd/holdfasttest", module + "/sim/engine", module + "/sim/disk"}
+var supportedPackages = []string{module, module + "/httpd/holdfasttest", module + "/sim/engine", module + "/sim/disk", module + "/sim/simtest"}
 
 // checkExposedTypes reports the types of this module's unsupported packages that an importer of p can reach.
 func checkExposedTypes(p *types.Package) (problems []string) {

@@ -1,4 +1,4 @@
-package tutorial
+package examples
 
 import (
 	"os"
@@ -16,10 +16,10 @@ func TestPageQuotesTestedCode(t *testing.T) {
 		return string(content)
 	}
 	for page, sources := range map[string]string{
-		"engine.md": read("hello/main.go") + read("hello_test.go") + read("server/main.go") + read("raft_test.go"),
-		"go.md":     read("../../../jepsen/external/embedding/embedding_test.go"),
+		"engine.md": read("register/register_test.go") + read("register/client/main.go") + read("../../sim/simtest/testdata/scripts/divergence.txtar"),
+		"go.md":     read("../../jepsen/external/embedding/embedding_test.go"),
 	} {
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../../guides/"+page), -1)
+		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../guides/"+page), -1)
 		require.NotEmpty(t, blocks, page)
 		for _, block := range blocks {
 			assert.Contains(t, sources, block[1], page)

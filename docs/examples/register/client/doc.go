@@ -1,0 +1,3 @@
+// Command client reads and writes three keys on random servers, whose host names are its arguments. It prints each
+// operation for package simtest.
+package main

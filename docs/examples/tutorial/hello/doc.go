@@ -1,2 +1,0 @@
-// Command hello sleeps for an hour and prints the time.
-package main

@@ -1,0 +1,151 @@
+package simtest
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+)
+
+// failure describes a run that has failed.
+type failure struct {
+	id      runID
+	kind    string
+	err     error
+	log     []Line   // up to the failure
+	checker *checker // set if the kind is notLinearizable
+}
+
+// The kinds of failures.
+const (
+	notLinearizable = "history"
+	violated        = "invariant"
+	crashed         = "crash"
+	noProgress      = "no progress"
+	invalidOutput   = "invalid output"
+	unchecked       = "cannot be checked"
+	stopped         = "stopped" // by a limit on real time
+)
+
+// timings is the number of variants of the engine's random numbers with which shrink tries each removal.
+const timings = 4
+
+// shrink removes faults while a failure of the same kind remains. A removal changes the rest of the run, so the result is
+// not minimal: a remaining fault may matter only for its effect on timing.
+func (s *simulator) shrink(ctx context.Context, f *failure) *failure {
+	if f.kind == unchecked || f.kind == stopped {
+		return f
+	}
+	try := func(faults, timings uint64) {
+		for i := uint64(0); i < timings && faults != f.id.faults && ctx.Err() == nil && !s.runtime.Lost(); i++ {
+			if next := s.run(ctx, runID{seed: f.id.seed, faults: faults, timing: f.id.timing ^ i}); next != nil && next.kind == f.kind {
+				f = next
+			}
+		}
+	}
+	try(0, 1)
+	for i := range maxFaults {
+		if begun := f.begunFaults(); begun&(1<<i) != 0 {
+			try(begun&^(1<<i), timings)
+		}
+	}
+	try(f.begunFaults(), 1)
+	return f
+}
+
+// begunFaults returns the bits of the faults that began before the failure. They begin in the order of their bits.
+func (f *failure) begunFaults() uint64 {
+	later := f.id.faults
+	for _, l := range f.log {
+		if l.Host == faultHost && !strings.HasPrefix(l.Text, "end of ") {
+			later &= later - 1
+		}
+	}
+	return f.id.faults &^ later
+}
+
+// report describes the failure, and saves its files.
+func (f *failure) report(command string) string {
+	// Show the last lines, or the start of a stack trace.
+	first := max(0, len(f.log)-10)
+	if i := slices.IndexFunc(f.log, isPanic); i >= 0 && f.kind == crashed {
+		first = min(first, i)
+	}
+	var timeline strings.Builder
+	for i, l := range f.log {
+		if l.Host == faultHost || first <= i && i < first+30 {
+			fmt.Fprintf(&timeline, "%.300s\n", l)
+		}
+	}
+	files, err := f.save()
+	if err != nil {
+		files = fmt.Sprint("not saved: ", err)
+	}
+	return fmt.Sprintf("seed %d: %s: %v\n\nthe remaining faults, and the last output:\n%s\nfiles:  %s\nreplay: %s",
+		f.id.seed, f.kind, f.err, &timeline, files, command)
+}
+
+func isPanic(l Line) bool {
+	return strings.HasPrefix(l.Text, "panic: ") || strings.HasPrefix(l.Text, "fatal error: ")
+}
+
+// save writes the log and the picture to a directory that outlives the test, and returns their paths.
+func (f *failure) save() (string, error) {
+	dir, err := os.MkdirTemp("", "simtest")
+	if err != nil {
+		return "", err
+	}
+	var text []byte
+	for _, l := range f.log {
+		text = fmt.Appendln(text, l)
+	}
+	log := filepath.Join(dir, "log.txt")
+	if err := os.WriteFile(log, text, 0o600); err != nil || f.checker == nil {
+		return log, err
+	}
+	picture := filepath.Join(dir, "history.html")
+	return picture + " " + log, f.checker.draw(picture, f.log)
+}
+
+// command returns a shell command that repeats a run, in any directory of the test's module. It includes the environment
+// variables that the test passes to the programs, the build tags, and the test's own flags.
+func (s *System) command(test string, id runID) string {
+	var words []string
+	for _, variable := range s.Env {
+		if key, value, _ := strings.Cut(variable, "="); value != "" && os.Getenv(key) == value {
+			words = append(words, key+"="+shellQuote(value))
+		}
+	}
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
+	words = append(words, "SIMTEST="+id.String(), "go", "test", "-run", shellQuote(pattern))
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, setting := range info.Settings {
+			if setting.Key == "-tags" {
+				words = append(words, "-tags", shellQuote(setting.Value))
+			}
+		}
+		if pkg := strings.TrimSuffix(info.Path, ".test"); pkg != "command-line-arguments" {
+			words = append(words, pkg)
+		}
+	}
+	flag.Visit(func(f *flag.Flag) {
+		if !strings.HasPrefix(f.Name, "test.") {
+			words = append(words, shellQuote("-"+f.Name+"="+f.Value.String()))
+		}
+	})
+	return strings.Join(words, " ")
+}
+
+var plainWord = regexp.MustCompile(`^[\w.,/:=-]+$`)
+
+func shellQuote(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

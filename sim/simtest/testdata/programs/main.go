@@ -1,0 +1,124 @@
+// Command programs is the server or the client of the tests, depending on its host name. MODE selects its behavior.
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+var mode = os.Getenv("MODE")
+
+func main() {
+	switch role := os.Args[0][:1]; role + " " + mode {
+	case "s observe":
+		observe()
+	case "s exit", "c quit":
+	case "s panic":
+		recurse(100)
+	case "s flood":
+		for {
+			fmt.Printf("%1000s\n", "")
+		}
+	case "s arguments":
+		log.Fatal(os.Args, " ", os.Getenv("EXTRA"))
+	case "c silent":
+		time.Sleep(time.Hour)
+	case "c print", "c observe":
+		for range time.Tick(100 * time.Millisecond) {
+			fmt.Println(os.Getenv("TEXT"))
+		}
+	default:
+		if role == "s" {
+			serve()
+		}
+		for {
+			time.Sleep(rand.N(50 * time.Millisecond))
+			request()
+		}
+	}
+}
+
+func recurse(depth int) {
+	if depth == 0 {
+		panic("too deep")
+	}
+	recurse(depth - 1)
+}
+
+// request increments the counter, and prints its new value.
+func request() {
+	fmt.Println("call counter add")
+	conn, err := net.Dial("tcp", "s1:80")
+	if err != nil {
+		fmt.Println("fail")
+		return
+	}
+	defer conn.Close()
+	if line, err := bufio.NewReader(conn).ReadString('\n'); err == nil {
+		fmt.Print("ok ", line)
+	}
+}
+
+func serve() {
+	var ready atomic.Bool
+	go ready.Store(true)
+	for !ready.Load() { // ends only because long loops are preempted
+	}
+	listener, err := net.Listen("tcp", ":80")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			log.Fatal(err)
+		}
+		go func() {
+			defer conn.Close()
+			fmt.Fprintln(conn, increment())
+		}()
+	}
+}
+
+var (
+	mu      sync.Mutex
+	counter int64
+	shared  atomic.Int64
+)
+
+func increment() int64 {
+	interrupts := int64(1) // the inserted code must not depend on a common name
+	switch mode {
+	case "two locks":
+		mu.Lock()
+		n := counter + interrupts
+		mu.Unlock()
+		mu.Lock()
+		counter = n
+		mu.Unlock()
+		return n
+	case "atomic methods":
+		var n int64
+		next := func(old int64) int64 {
+			n = old + 1
+			return n
+		}
+		shared.Store(next(shared.Load()))
+		return n
+	case "atomic functions":
+		n := atomic.LoadInt64(&counter) + 1
+		atomic.StoreInt64(&counter, n)
+		return n
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	counter++
+	return counter
+}
