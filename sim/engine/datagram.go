@@ -87,7 +87,7 @@ func (n *Network) deliverDatagram(d datagram) {
 	case l.condition.Clogged:
 		l.held = enqueueDatagram(l.held, d)
 	case d.to.proc != nil:
-		if s := d.to.proc.sockets.atPort(d.port, bound); s != nil {
+		if s := d.to.proc.sockets.atPort(d.port, bound); s.isReachable(d.from) {
 			s.datagrams = enqueueDatagram(s.datagrams, d)
 			s.notify(n.w.now)
 		}

@@ -245,7 +245,7 @@ func (n *Network) accept(s *socket) {
 	}
 	l := p.sockets.listener(s.port)
 	refused := n.Condition(s.peer.m.Index, s.m.Index).RefusedPort == s.port
-	if l == nil || refused || len(l.waiting) >= backlog || !p.sockets.add(p, s) {
+	if !l.isReachable(s.peer.m) || refused || len(l.waiting) >= backlog || !p.sockets.add(p, s) {
 		s.state = dead
 		n.reset(s)
 		return

@@ -55,7 +55,7 @@ func (n *Network) openPort(p *Process, addr string, state socketState) (*socket,
 	if p.sockets.atPort(port, state) != nil {
 		return nil, errAddrInUse
 	}
-	l := &socket{state: state, port: port}
+	l := &socket{state: state, port: port, loopback: isLoopback(ip)}
 	if !p.sockets.add(p, l) {
 		return nil, errTooManyFiles
 	}
@@ -85,9 +85,14 @@ func splitAddr(addr string) (ip string, port int, ok bool) {
 
 func anyAddr(ip string) bool { return ip == "" || ip == "0.0.0.0" || ip == "::" }
 
+func isLoopback(ip string) bool { return ip == "127.0.0.1" || ip == "::1" }
+
+// isReachable reports whether a listener or datagram socket, which may be nil, receives packets from a machine.
+func (s *socket) isReachable(from *Machine) bool { return s != nil && (!s.loopback || from == s.m) }
+
 // machineAt returns the machine with the given address. Loopback and wildcard addresses resolve to self.
 func (w *World) machineAt(ip string, self *Machine) *Machine {
-	if ip == "127.0.0.1" || ip == "::1" || anyAddr(ip) {
+	if isLoopback(ip) || anyAddr(ip) {
 		return self
 	}
 	for _, m := range w.machines {

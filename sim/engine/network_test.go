@@ -471,6 +471,23 @@ func TestDialDoesNotFollowMachineToNewAddress(t *testing.T) {
 	assert.Empty(t, l.waiting)
 }
 
+func TestOtherMachinesCannotReachLoopback(t *testing.T) {
+	w := newWires(t, 2)
+	l, errno := w.net.listen(w.machines[1].proc, "127.0.0.1:7")
+	require.Zero(t, errno)
+	to, errno := w.net.bind(w.machines[1].proc, "127.0.0.1:7")
+	require.Zero(t, errno)
+	for from, want := range []int{0, 1} {
+		w.dial(from, 1)
+		sender, errno := w.net.bind(w.machines[from].proc, ":0")
+		require.Zero(t, errno)
+		sender.sendTo([]byte("x"), "10.0.0.2:7", w.now)
+		w.pass(time.Second)
+		assert.Len(t, l.waiting, want)
+		assert.Len(t, to.datagrams, want)
+	}
+}
+
 func TestSilentConnectionNeverRecovers(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)

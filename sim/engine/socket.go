@@ -52,6 +52,8 @@ type socket struct {
 	state  socketState
 	port   int
 	queued bool // whether the socket is in the readiness queue
+	// loopback is set if a listener or datagram socket is bound to a loopback address, which other machines cannot reach.
+	loopback bool
 
 	// Fields of a listener.
 	waiting []*socket // established but not yet accepted, in the order of arrival
