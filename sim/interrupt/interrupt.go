@@ -59,7 +59,7 @@ type inserter struct {
 	loops      bool   // iterate is called
 }
 
-// iterateFunction is called in each iteration of a loop that could be endless. Like the standard runtime, it occasionally
+// iterateFunction is called in each iteration of a loop. Like the standard runtime, it occasionally
 // preempts the loop. It also reads the clock, because the host cannot collect garbage between host calls: an endless loop
 // without them would freeze the whole host, including any watchdog.
 const iterateFunction = `
@@ -124,16 +124,22 @@ func (in *inserter) visit(n ast.Node) bool {
 	case *ast.CommClause:
 		in.list(n.Body)
 	case *ast.ForStmt:
-		if in.extended {
-			in.loops = true
-			in.insert(n.Body.Lbrace+1, " "+in.iterate+"(); ")
-		}
+		in.loop(n.Body)
+	case *ast.RangeStmt:
+		in.loop(n.Body)
 	case *ast.IfStmt:
 		if in.readsAtomic(n.Cond) || n.Init != nil && in.readsAtomic(n.Init) {
 			in.add(n.Body.Lbrace+1, " ", "; ")
 		}
 	}
 	return true
+}
+
+func (in *inserter) loop(body *ast.BlockStmt) {
+	if in.extended {
+		in.loops = true
+		in.insert(body.Lbrace+1, " "+in.iterate+"(); ")
+	}
 }
 
 func (in *inserter) list(statements []ast.Stmt) {
@@ -161,9 +167,10 @@ func (in *inserter) list(statements []ast.Stmt) {
 }
 
 // addBefore inserts a point before a call. If the arguments read an atomic, as in n.Store(n.Load() + 1), the call is
-// deferred, so that they are evaluated before the point.
+// deferred, so that they are evaluated before the point. That needs a function literal, in which recover would not work.
 func (in *inserter) addBefore(call *ast.CallExpr) {
-	if !slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return in.readsAtomic(arg) }) {
+	reads := slices.ContainsFunc(call.Args, func(arg ast.Expr) bool { return in.readsAtomic(arg) })
+	if !reads || strings.Contains(types.ExprString(call), "recover()") {
 		in.add(call.Pos(), "", "; ")
 		return
 	}
