@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -26,35 +27,40 @@ import (
 type checker struct {
 	model   Model
 	greedy  bool
-	ops     []*operation // ordered by their ends
-	unknown []string     // inputs of the operations with unknown outcomes, in the order of their calls
-	twin    []int        // for each of them, the previous equal one, or -1; equal inputs are used in order
-	outputs []string     // some quoted outputs of the model for the last operation
+	ops     []*operation     // ordered by their ends
+	unknown map[string][]int // for each input, the indexes in ops of the operations with unknown outcomes
+	inputs  []string         // the keys of unknown, in the order of their first calls
 	work    int
 	err     error // the reason for giving up
+
+	// For the last operation: some quoted outputs of the model, and the unknown operations that the earlier ones required.
+	outputs  []string
+	required usage
 }
 
 // Limits on a check. They count steps instead of time, so that a verdict is the same on every machine.
 const (
-	maxGuesses = 2000
-	maxWork    = 200_000_000 // in calls of the model, or the equivalent; a few seconds
+	maxGuesses       = 2000
+	maxGreedyGuesses = 100 // after that, only single unknown operations are tried
+	maxWork          = 1e8 // in calls of a simple model, or the equivalent; a few seconds
 )
 
 var (
-	errTooManyGuesses = errors.New("too many operations have unknown outcomes; print fail where possible, or use more objects")
-	errTooMuchWork    = errors.New("there are too many operations; use more objects or fewer clients, " +
-		"sleep between operations, or print fail where possible")
+	errTooManyGuesses = errors.New("too many operations have unknown outcomes; " + reduceUnknowns)
+	errTooMuchWork    = errors.New("there are too many possible orders; use fewer clients, sleep longer between operations, " + reduceUnknowns)
 )
 
+const reduceUnknowns = "print fail where possible, write unique values, or use more objects"
+
 func newChecker(model Model, ops []*operation, greedy bool) *checker {
-	c := &checker{model: model, greedy: greedy}
+	c := &checker{model: model, greedy: greedy, unknown: map[string][]int{}}
 	c.ops = slices.SortedFunc(slices.Values(ops), func(a, b *operation) int { return cmp.Compare(a.end.At, b.end.At) })
-	count := map[string]int{} // the length of c.unknown after the latest operation with an input
-	for _, op := range c.ops {
+	for i, op := range c.ops {
 		if op.outcome == "" {
-			c.unknown = append(c.unknown, op.input)
-			c.twin = append(c.twin, count[op.input]-1)
-			count[op.input] = len(c.unknown)
+			if c.unknown[op.input] == nil {
+				c.inputs = append(c.inputs, op.input)
+			}
+			c.unknown[op.input] = append(c.unknown[op.input], i)
 		}
 	}
 	return c
@@ -77,13 +83,13 @@ func (c *checker) history() (history []porcupine.Operation) {
 
 func (c *checker) porcupineModel() porcupine.Model {
 	return porcupine.Model{
-		Init: func() any { return guesses{used: map[string][][]int{"": {nil}}} },
+		Init: func() any { return guesses{available: -1, used: map[string][]usage{"": {{}}}} },
 		Step: func(state, op, _ any) (bool, any) {
 			after := c.step(state.(guesses), op.(*operation))
 			return len(after.used) > 0, after
 		},
 		Equal: func(a, b any) bool {
-			c.work += 100
+			c.work += 50
 			if c.greedy {
 				return slices.Equal(a.(guesses).states(), b.(guesses).states())
 			}
@@ -94,32 +100,40 @@ func (c *checker) porcupineModel() porcupine.Model {
 	}
 }
 
+// usage counts the unknown operations that have taken effect, by input. Operations with equal inputs are used in order.
+type usage map[string]int
+
+func (u usage) within(other usage) bool {
+	for input, n := range u {
+		if n > other[input] {
+			return false
+		}
+	}
+	return true
+}
+
 type guesses struct {
-	available int                // length of a prefix of checker.unknown
-	used      map[string][][]int // for each possible state, the minimal sets of indexes in checker.unknown that lead to it
+	available time.Duration      // the call of the latest available operation, or -1
+	used      map[string][]usage // for each possible state, the minimal usages that lead to it
 }
 
 func (g guesses) states() []string { return slices.Sorted(maps.Keys(g.used)) }
 
 type guess struct {
 	state    string
-	used     []int
-	siblings []string // the state to which each unknown operation leads from the previous guess; nil for a first guess
+	used     usage
+	siblings []string // the state to which each of checker.inputs leads from the previous guess; nil for a first guess
 }
 
 // add records a guess and returns true, unless a better one is known.
 func (c *checker) add(to guesses, g guess) bool {
-	sets := to.used[g.state]
-	c.work += 10 + len(sets)*len(g.used)
-	if slices.ContainsFunc(sets, func(other []int) bool { return isSubset(other, g.used) }) {
+	known := to.used[g.state]
+	c.work += 10 + (1+len(known))*(2+len(g.used))
+	if slices.ContainsFunc(known, func(other usage) bool { return other.within(g.used) }) {
 		return false
 	}
-	to.used[g.state] = append(slices.DeleteFunc(sets, func(other []int) bool { return isSubset(g.used, other) }), g.used)
+	to.used[g.state] = append(slices.DeleteFunc(known, g.used.within), g.used)
 	return true
-}
-
-func isSubset(a, b []int) bool {
-	return !slices.ContainsFunc(a, func(i int) bool { return !slices.Contains(b, i) })
 }
 
 // step returns the guesses that remain after an operation, which can be preceded by any available operations.
@@ -129,12 +143,12 @@ func (c *checker) step(before guesses, op *operation) (after guesses) {
 			c.err = fmt.Errorf("the model panicked: %v\n%s", cause, debug.Stack())
 		}
 	}()
-	c.work += 100 + len(c.ops)/16 // Porcupine stores a bit for each operation in each step
+	c.work += 50 + len(c.ops)/32 // Porcupine stores a bit for each operation in each step
 	if op.outcome == "" && c.err == nil {
-		return guesses{available: before.available + 1, used: before.used}
+		return guesses{available: op.call.At, used: before.used}
 	}
-	after = guesses{available: before.available, used: map[string][][]int{}}
-	seen := guesses{used: map[string][][]int{}}
+	after = guesses{available: before.available, used: map[string][]usage{}}
+	seen := guesses{available: before.available, used: map[string][]usage{}}
 	var queue []guess
 	for _, state := range before.states() {
 		for _, used := range before.used[state] {
@@ -150,29 +164,35 @@ func (c *checker) step(before guesses, op *operation) (after guesses) {
 		}
 		if op == c.ops[len(c.ops)-1] && g.siblings == nil && len(c.outputs) < 3 && !slices.Contains(c.outputs, strconv.Quote(output)) {
 			c.outputs = append(c.outputs, strconv.Quote(output))
+			c.required = g.used
 		}
-		if !c.greedy || n == 0 {
-			queue = c.extend(queue, g, before.available, seen)
+		if !c.greedy || len(queue) < maxGreedyGuesses {
+			queue = append(queue, c.extend(g, seen)...)
 		}
 	}
 	return after
 }
 
-// extend appends the useful guesses in which one more of the available operations follows g.
-func (c *checker) extend(queue []guess, g guess, available int, seen guesses) []guess {
-	c.work += available
-	states := make([]string, available)
-	for i, input := range c.unknown[:available] {
-		states[i], _ = c.model(g.state, input)
-		overwrites := g.siblings != nil && g.siblings[i] == states[i] && c.twin[i] < 0
-		if states[i] == g.state || overwrites || slices.Contains(g.used, i) || c.twin[i] >= 0 && !slices.Contains(g.used, c.twin[i]) {
+// extend returns the useful guesses in which one more available operation follows g, and adds them to seen.
+func (c *checker) extend(g guess, seen guesses) (useful []guess) {
+	c.work += len(c.inputs)
+	states := make([]string, len(c.inputs))
+	for i, input := range c.inputs {
+		unused := c.unknown[input][g.used[input]:]
+		if len(unused) == 0 || c.ops[unused[0]].call.At > seen.available {
 			continue
 		}
-		if next := (guess{state: states[i], used: append(slices.Clip(g.used), i), siblings: states}); c.add(seen, next) {
-			queue = append(queue, next)
+		states[i], _ = c.model(g.state, input)
+		if states[i] == g.state || g.siblings != nil && g.siblings[i] == states[i] { // it has no effect, or undoes the previous one
+			continue
+		}
+		next := guess{state: states[i], used: maps.Clone(g.used), siblings: states}
+		next.used[input]++
+		if c.add(seen, next) {
+			useful = append(useful, next)
 		}
 	}
-	return queue
+	return useful
 }
 
 func (c *checker) canContinue(guesses int) bool {
@@ -186,12 +206,17 @@ func (c *checker) canContinue(guesses int) bool {
 	return c.err == nil
 }
 
-// explain lists the last successful operations of a history that its last operation has made non-linearizable.
+// explain lists the last operations that took effect, in a history that its last operation has made non-linearizable.
 func (c *checker) explain() string {
 	const shown = 8
 	last := c.ops[len(c.ops)-1]
-	ops := slices.DeleteFunc(slices.Clone(c.ops), func(op *operation) bool { return op.outcome != "ok" && op != last })
-	text := "its last successful operations:"
+	var ops []*operation
+	for i, op := range c.ops {
+		if op.outcome == "ok" || op == last || slices.Contains(c.unknown[op.input][:c.required[op.input]], i) {
+			ops = append(ops, op)
+		}
+	}
+	text := "the last operations that took effect:"
 	for _, op := range ops[max(0, len(ops)-shown):] {
 		text += fmt.Sprintf("\n%8.3fs to %.3fs %s %s", op.call.At.Seconds(), op.end.At.Seconds(), op.call.Host, op.result())
 	}

@@ -18,7 +18,8 @@
 //	fail                if it certainly had no effect
 //
 // After a call without ok or fail, the outcome is unknown: the operation may take effect at any later time, or never.
-// OBJECT is one word, such as a key. Other lines are only logged.
+// OBJECT is one word, such as a key. Lines that start with another word are only logged. Standard error is read in the
+// same way as standard output.
 //
 // # Selecting runs
 //

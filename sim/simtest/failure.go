@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -18,6 +19,7 @@ type failure struct {
 	kind    string
 	err     error
 	log     []Line   // up to the failure
+	host    string   // of the process, if the kind is crashed
 	checker *checker // set if the kind is notLinearizable
 }
 
@@ -25,7 +27,7 @@ type failure struct {
 const (
 	notLinearizable = "history"
 	violated        = "invariant"
-	crashed         = "crash"
+	crashed         = "crash or exit"
 	noProgress      = "no progress"
 	invalidOutput   = "invalid output"
 	unchecked       = "cannot be checked"
@@ -43,8 +45,11 @@ func (s *simulator) shrink(ctx context.Context, f *failure) *failure {
 	}
 	try := func(faults, timings uint64) {
 		for i := uint64(0); i < timings && faults != f.id.faults && ctx.Err() == nil && !s.runtime.Lost(); i++ {
-			if next := s.run(ctx, runID{seed: f.id.seed, faults: faults, timing: f.id.timing ^ i}); next != nil && next.kind == f.kind {
+			switch next := s.run(ctx, runID{seed: f.id.seed, faults: faults, timing: f.id.timing ^ i}); {
+			case next != nil && next.kind == f.kind:
 				f = next
+			case s.runtime.Lost():
+				f.err = fmt.Errorf("%w\nwhile removing faults, SIMTEST=%v stopped: %w", f.err, next.id, next.err)
 			}
 		}
 	}
@@ -71,23 +76,35 @@ func (f *failure) begunFaults() uint64 {
 
 // report describes the failure, and saves its files.
 func (f *failure) report(command string) string {
-	// Show the last lines, or the start of a stack trace.
-	first := max(0, len(f.log)-10)
-	if i := slices.IndexFunc(f.log, isPanic); i >= 0 && f.kind == crashed {
-		first = min(first, i)
+	lines := slices.DeleteFunc(slices.Clone(f.log), func(l Line) bool { return l.Host != faultHost })
+	timeline := "the remaining faults, and the last output (a fault may matter only for its timing):\n"
+	if len(lines) == 0 {
+		timeline = "no fault remains; the last output:\n"
 	}
-	var timeline strings.Builder
-	for i, l := range f.log {
-		if l.Host == faultHost || first <= i && i < first+30 {
-			fmt.Fprintf(&timeline, "%.300s\n", l)
-		}
+	lines = append(lines, f.lastOutput()...)
+	slices.SortFunc(lines, func(a, b Line) int { return cmp.Compare(a.At, b.At) })
+	for _, l := range lines {
+		timeline += fmt.Sprintf("%.300s\n", l)
 	}
 	files, err := f.save()
 	if err != nil {
 		files = fmt.Sprint("not saved: ", err)
 	}
-	return fmt.Sprintf("seed %d: %s: %v\n\nthe remaining faults, and the last output:\n%s\nfiles:  %s\nreplay: %s",
-		f.id.seed, f.kind, f.err, &timeline, files, command)
+	return fmt.Sprintf("seed %d: %s: %v\n\n%s\nfiles:  %s\nreplay: %s", f.id.seed, f.kind, f.err, timeline, files, command)
+}
+
+// lastOutput returns the last lines of all machines, or more lines of a process that has exited.
+func (f *failure) lastOutput() []Line {
+	lines := slices.DeleteFunc(slices.Clone(f.log), func(l Line) bool { return l.Host == faultHost || f.host != "" && l.Host != f.host })
+	if f.host == "" {
+		return lines[max(0, len(lines)-10):]
+	}
+	const shown = 30
+	first := max(0, len(lines)-shown)
+	if i := slices.IndexFunc(lines, isPanic); i >= 0 {
+		first = min(first, i)
+	}
+	return lines[first:min(first+shown, len(lines))]
 }
 
 func isPanic(l Line) bool {
@@ -116,8 +133,8 @@ func (f *failure) save() (string, error) {
 // variables that the test passes to the programs, the build tags, and the test's own flags.
 func (s *System) command(test string, id runID) string {
 	var words []string
-	for _, variable := range s.Env {
-		if key, value, _ := strings.Cut(variable, "="); value != "" && os.Getenv(key) == value {
+	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
+		if key, value, _ := strings.Cut(variable, "="); s.contains(key, value) {
 			words = append(words, key+"="+shellQuote(value))
 		}
 	}
@@ -134,11 +151,19 @@ func (s *System) command(test string, id runID) string {
 		}
 	}
 	flag.Visit(func(f *flag.Flag) {
-		if !strings.HasPrefix(f.Name, "test.") {
+		if !strings.HasPrefix(f.Name, "test.") || f.Name == "test.short" {
 			words = append(words, shellQuote("-"+f.Name+"="+f.Value.String()))
 		}
 	})
 	return strings.Join(words, " ")
+}
+
+// contains guesses whether the settings contain the value of an environment variable. A short value is too common, so the
+// name must appear too. An unnecessary variable in a command is harmless.
+func (s *System) contains(key, value string) bool {
+	settings := strings.Join(slices.Concat([]string{s.Server, s.Client}, s.Args, s.Env), " ")
+	appears, _ := regexp.MatchString(`(^|[ =,/])`+regexp.QuoteMeta(value)+`($|[ ,/])`, settings) // only invalid UTF-8 is an error
+	return appears && value != "" && (len(value) > 2 || strings.Contains(strings.ToLower(settings), strings.ToLower(key)))
 }
 
 var plainWord = regexp.MustCompile(`^[\w.,/:=-]+$`)

@@ -68,10 +68,10 @@ func TestShrinkingLeavesTheCause(t *testing.T) {
 
 	t.Setenv("TMPDIR", t.TempDir())
 	report := f.report("COMMAND")
-	assert.Regexp(t, `^seed \d+: history: counter is not linearizable; its last successful operations:
+	assert.Regexp(t, `^seed \d+: history: counter is not linearizable; the last operations that took effect:
 ( +[\d.]+s to [\d.]+s c\d add → "\d+"\n)+ +[\d.]+s to [\d.]+s c\d add → "\d", but the model returns "\d+".*
 
-the remaining faults, and the last output:
+the remaining faults, and the last output \(a fault may matter only for its timing\):
 ( +[\d.]+s c\d .*\n)* +[\d.]+s fault (kill|power cut) \[s1\]
 ( +[\d.]+s c\d .*\n)* +[\d.]+s fault end of (kill|power cut) \[s1\]
 ( +[\d.]+s c\d .*\n)+
@@ -108,13 +108,15 @@ func TestMistakesAreReported(t *testing.T) {
 		system System
 		want   string
 	}{
-		{mode: "exit", want: "crash: s1 exited, but servers and clients must run forever: exit status 0"},
-		{mode: "quit", want: "crash: c1 exited"},
+		{mode: "exit", want: "crash or exit: s1 exited, but servers and clients must run forever: exit status 0"},
+		{mode: "quit", want: "no fault remains; the last output:"},
 		{mode: "panic", want: "s1    panic: too deep"},
-		{mode: "flood", want: "crash: s1 is printing, and the output of the run exceeds 128 MiB"},
+		{mode: "flood", want: "s1 was killed, because the output of the run exceeds 128 MiB"},
 		{mode: "silent", want: "no progress: 0 successes in the minute after the faults, but 50 are required; " +
-			`in the whole run, the clients printed 0 call, 0 ok, 0 fail and 0 other lines; a client must print "call OBJECT INPUT"`},
-		{mode: "print", system: System{Env: []string{"TEXT=OK"}}, want: "other lines; a client must print"},
+			`in the whole run, the clients printed 0 call, 0 ok, 0 fail and 0 other lines; a client must start a line with "call OBJECT INPUT"`},
+		{mode: "print", system: System{Env: []string{"TEXT=OK"}}, want: "other lines; a client must start"},
+		{mode: "wrong port", want: "no operation ever succeeded"},
+		{mode: "usage", want: "unknown flag"},
 		{mode: "print", system: System{Env: []string{"TEXT=ok 1"}}, want: `printed "ok 1" without a call`},
 		{mode: "print", system: System{Env: []string{"TEXT=call"}}, want: `printed "call"; the format is`},
 		{
@@ -194,9 +196,13 @@ func TestSelectRuns(t *testing.T) {
 	}
 }
 
-func TestCommandIsQuoted(t *testing.T) {
+func TestCommandRepeatsTheSettings(t *testing.T) {
 	t.Setenv("INHERITED", "it's")
-	s := System{Env: []string{"INHERITED=it's", "CONSTANT=1", "EMPTY="}}
-	assert.Regexp(t, `^\QINHERITED='it'\''s' SIMTEST=7/101 go test -run '^TestA$/^b\(c\)$' \E(-tags \S+ )?holdfast/sim/simtest`,
-		s.command("TestA/b(c)", runID{seed: 7, faults: 5}))
+	t.Setenv("IN_FLAG", "stale-read")
+	t.Setenv("SWITCH", "y")
+	t.Setenv("UNRELATED", "1")
+	s := System{Env: []string{"INHERITED=it's", "CONSTANT=1", "EMPTY="}, Args: []string{"-bug=stale-read", "-switch", "y"}}
+	command := s.command("TestA/b(c)", runID{seed: 7, faults: 5})
+	assert.Contains(t, command, `INHERITED='it'\''s' IN_FLAG=stale-read SWITCH=y SIMTEST=7/101 go test -run '^TestA$/^b\(c\)$' `)
+	assert.Contains(t, command, " holdfast/sim/simtest")
 }

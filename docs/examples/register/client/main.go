@@ -35,7 +35,7 @@ func main() {
 
 // send performs an operation, and prints its outcome if it is known.
 func send(server, key, value string) {
-	response, err := client.PostForm("http://"+server, url.Values{"key": {key}, "value": {value}})
+	response, err := client.PostForm("http://"+server+":8000", url.Values{"key": {key}, "value": {value}})
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		fmt.Println("fail")
 	}

@@ -24,7 +24,7 @@ func main() {
 	if s.raft, err = startRaft(os.Args[1], os.Args[2:], s.fsm); err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal(http.ListenAndServe(":80", s))
+	log.Fatal(http.ListenAndServe(":8000", s))
 }
 
 type server struct {

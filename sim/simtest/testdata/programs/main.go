@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,9 +27,11 @@ func main() {
 		for {
 			fmt.Printf("%1000s\n", "")
 		}
+	case "s usage":
+		log.Fatal("unknown flag", strings.Repeat("\n  -flag", 20))
 	case "s arguments":
 		log.Fatal(os.Args, " ", os.Getenv("EXTRA"))
-	case "c silent":
+	case "c silent", "s wrong port":
 		time.Sleep(time.Hour)
 	case "c print", "c observe":
 		for range time.Tick(100 * time.Millisecond) {
