@@ -59,17 +59,15 @@ type inserter struct {
 	loops      bool   // iterate is called
 }
 
-// iterateFunction is called in each iteration of a loop. Like the standard runtime, it occasionally
-// preempts the loop. It also reads the clock, because the host cannot collect garbage between host calls: an endless loop
-// without them would freeze the whole host, including any watchdog.
+// iterateFunction is called once in 65,536 iterations of a file's loops. It preempts the loop, as the standard runtime
+// would. It also reads the clock, because the host cannot collect garbage between host calls: an endless loop without
+// them would freeze the whole host, including any watchdog.
 const iterateFunction = `
 var %[1]sCount uint16
 
 func %[1]s() {
-	if %[1]sCount++; %[1]sCount == 0 {
-		simulatedTime_.Now()
-		` + runtimeName + `.Gosched()
-	}
+	simulatedTime_.Now()
+	` + runtimeName + `.Gosched()
 }
 `
 
@@ -138,7 +136,7 @@ func (in *inserter) visit(n ast.Node) bool {
 func (in *inserter) loop(body *ast.BlockStmt) {
 	if in.extended {
 		in.loops = true
-		in.insert(body.Lbrace+1, " "+in.iterate+"(); ")
+		in.insert(body.Lbrace+1, fmt.Sprintf(" if %[1]sCount++; %[1]sCount == 0 { %[1]s() }; ", in.iterate))
 	}
 }
 
