@@ -86,7 +86,7 @@ TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # test starts would sleep for a second when it exits.
 RACE = GOTOOLCHAIN=go1.27.0 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
 
-# The seeds of docs/examples/register take a second each.
+# The seeds of docs/examples/register take one or two seconds each.
 EXAMPLE_SEEDS = 1-10
 
 # wal is slow and sorts last, so it would otherwise run alone at the end.

@@ -9,7 +9,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -33,8 +32,10 @@ type checker struct {
 	work    int
 	err     error // the reason for giving up
 
-	// For the last operation: some quoted outputs of the model, and the unknown operations that the earlier ones required.
-	outputs  []string
+	// The longest order after which the last operation had the wrong output: its length, the quoted output of the model,
+	// and the unknown operations that it required.
+	longest  int
+	expected string
 	required usage
 }
 
@@ -113,6 +114,7 @@ func (u usage) within(other usage) bool {
 }
 
 type guesses struct {
+	steps     int                // successful operations so far
 	available time.Duration      // the call of the latest available operation, or -1
 	used      map[string][]usage // for each possible state, the minimal usages that lead to it
 }
@@ -145,9 +147,9 @@ func (c *checker) step(before guesses, op *operation) (after guesses) {
 	}()
 	c.work += 50 + len(c.ops)/32 // Porcupine stores a bit for each operation in each step
 	if op.outcome == "" && c.err == nil {
-		return guesses{available: op.call.At, used: before.used}
+		return guesses{steps: before.steps, available: op.call.At, used: before.used}
 	}
-	after = guesses{available: before.available, used: map[string][]usage{}}
+	after = guesses{steps: before.steps + 1, available: before.available, used: map[string][]usage{}}
 	seen := guesses{available: before.available, used: map[string][]usage{}}
 	var queue []guess
 	for _, state := range before.states() {
@@ -162,8 +164,9 @@ func (c *checker) step(before guesses, op *operation) (after guesses) {
 		if output == op.output && c.add(after, guess{state: next, used: g.used}) && c.greedy {
 			break
 		}
-		if op == c.ops[len(c.ops)-1] && g.siblings == nil && len(c.outputs) < 3 && !slices.Contains(c.outputs, strconv.Quote(output)) {
-			c.outputs = append(c.outputs, strconv.Quote(output))
+		if output != op.output && op == c.ops[len(c.ops)-1] && after.steps > c.longest {
+			c.longest = after.steps
+			c.expected = strconv.Quote(output)
 			c.required = g.used
 		}
 		if !c.greedy || len(queue) < maxGreedyGuesses {
@@ -183,7 +186,7 @@ func (c *checker) extend(g guess, seen guesses) (useful []guess) {
 			continue
 		}
 		states[i], _ = c.model(g.state, input)
-		if states[i] == g.state || g.siblings != nil && g.siblings[i] == states[i] { // it has no effect, or undoes the previous one
+		if states[i] == g.state || g.siblings != nil && g.siblings[i] == states[i] { // it has no effect, or overwrites the previous one
 			continue
 		}
 		next := guess{state: states[i], used: maps.Clone(g.used), siblings: states}
@@ -220,10 +223,13 @@ func (c *checker) explain() string {
 	for _, op := range ops[max(0, len(ops)-shown):] {
 		text += fmt.Sprintf("\n%8.3fs to %.3fs %s %s", op.call.At.Seconds(), op.end.At.Seconds(), op.call.Host, op.result())
 	}
-	if last.outcome == "fail" {
+	switch {
+	case last.outcome == "fail":
 		return text + ", but it took effect"
+	case c.expected == "":
+		return text + ", but its effect contradicts the others"
 	}
-	return text + ", but the model returns " + strings.Join(c.outputs, " or ")
+	return text + ", but the model returns " + c.expected
 }
 
 // draw writes Porcupine's picture of the history to an HTML file.
