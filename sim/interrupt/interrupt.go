@@ -39,8 +39,8 @@ func Folders() []string {
 // others.
 func File(folder, source string) (string, error) { return (&inserter{}).file(folder, source) }
 
-// ProgramFile is like [File], for programs other than Holdfast. It also instruments the functions of sync/atomic, such
-// as atomic.AddInt64, and function literals in package-level variables. It adds a point before each atomic write, and
+// ProgramFile is like [File], for programs other than Holdfast. It instruments the functions of sync/atomic, such
+// as atomic.AddInt64, and function literals in package-level variables. It also adds points before atomic operations, and
 // preempts long loops. In Holdfast, this would change the run of every known seed.
 func ProgramFile(folder, source string) (string, error) {
 	return (&inserter{extended: true}).file(folder, source)
@@ -126,7 +126,7 @@ func (in *inserter) visit(n ast.Node) bool {
 	case *ast.RangeStmt:
 		in.loop(n.Body)
 	case *ast.IfStmt:
-		if in.readsAtomic(n.Cond) || n.Init != nil && in.readsAtomic(n.Init) {
+		if in.startsWithAtomic(n) {
 			in.add(n.Body.Lbrace+1, " ", "; ")
 		}
 	}
@@ -142,6 +142,9 @@ func (in *inserter) loop(body *ast.BlockStmt) {
 
 func (in *inserter) list(statements []ast.Stmt) {
 	for _, s := range statements {
+		if in.extended && in.startsWithAtomic(s) {
+			in.add(s.Pos(), "", "; ")
+		}
 		switch s := s.(type) {
 		case *ast.ExprStmt:
 			if name := in.method(s.X); name == "Lock" || name == "RLock" {
@@ -162,6 +165,17 @@ func (in *inserter) list(statements []ast.Stmt) {
 			}
 		}
 	}
+}
+
+// startsWithAtomic reports whether a statement uses the value of an atomic before any of its nested statements run.
+func (in *inserter) startsWithAtomic(s ast.Stmt) bool {
+	switch s := s.(type) {
+	case *ast.AssignStmt, *ast.DeclStmt, *ast.ReturnStmt:
+		return in.readsAtomic(s)
+	case *ast.IfStmt:
+		return in.readsAtomic(s.Cond) || s.Init != nil && in.readsAtomic(s.Init)
+	}
+	return false
 }
 
 // addBefore inserts a point before a call. If the arguments read an atomic, as in n.Store(n.Load() + 1), the call is
@@ -195,8 +209,8 @@ func (in *inserter) readsAtomic(code ast.Node) (reads bool) {
 			switch in.method(n) {
 			case "Load", "Swap", "CompareAndSwap":
 				reads = true
-			case "Add": // match only ±1, to exclude time.Time.Add
-				reads = reads || len(n.Args) == 1 && strings.TrimPrefix(types.ExprString(n.Args[0]), "-") == "1"
+			case "Add": // File matches only ±1, to exclude time.Time.Add
+				reads = reads || len(n.Args) == 1 && (in.extended || strings.TrimPrefix(types.ExprString(n.Args[0]), "-") == "1")
 			}
 		}
 		return !reads

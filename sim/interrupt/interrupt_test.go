@@ -84,12 +84,13 @@ func TestRewriteInsertsPreemptionPoints(t *testing.T) {
 
 func TestProgramFileInsertsMorePoints(t *testing.T) {
 	for source, want := range map[string]string{
-		"func f() { v := atomic.LoadInt64(&n) }":    "func f() { v := atomic.LoadInt64(&n); P }",
-		"func f() { atomic.AddInt64(&n, 2) }":       "func f() { P; atomic.AddInt64(&n, 2); P }",
-		"func f() { done.Store(true) }":             "func f() { P; done.Store(true); P }",
-		"func f() { n.Store(n.Load() + 1) }":        "func f() { func() { defer n.Store(n.Load() + 1); P }(); P }",
-		"func f() { m.Store(n.Load(), recover()) }": "func f() { P; m.Store(n.Load(), recover()); P }",
-		"var f = func() { m.Lock(); m.Unlock() }":   "var f = func() { P; m.Lock(); m.Unlock(); P }",
+		"func f() { v := atomic.LoadInt64(&n) }":                    "func f() { P; v := atomic.LoadInt64(&n); P }",
+		"func f() { if n.Load() > 9 { return }; return n.Add(-a) }": "func f() { P; if n.Load() > 9 { P;  return }; P; return n.Add(-a) }",
+		"func f() { atomic.AddInt64(&n, 2) }":                       "func f() { P; atomic.AddInt64(&n, 2); P }",
+		"func f() { done.Store(true) }":                             "func f() { P; done.Store(true); P }",
+		"func f() { n.Store(n.Load() + 1) }":                        "func f() { func() { defer n.Store(n.Load() + 1); P }(); P }",
+		"func f() { m.Store(n.Load(), recover()) }":                 "func f() { P; m.Store(n.Load(), recover()); P }",
+		"var f = func() { m.Lock(); m.Unlock() }":                   "var f = func() { P; m.Lock(); m.Unlock(); P }",
 	} {
 		got, err := ProgramFile("x", "package a\n"+source)
 		require.NoError(t, err)
