@@ -15,7 +15,7 @@
 //
 //	call OBJECT INPUT   before the operation
 //	ok OUTPUT           if it succeeded
-//	fail                if it certainly had no effect
+//	fail                if it certainly had no effect; a reason can follow
 //
 // After a call without ok or fail, the outcome is unknown: the operation may take effect at any later time, or never.
 // OBJECT is one word, such as a key. Lines that start with another word are only logged. Standard error is read in the

@@ -111,10 +111,11 @@ func TestMistakesAreReported(t *testing.T) {
 		{mode: "exit", want: "crash or exit: s1 exited, but servers and clients must run forever: exit status 0"},
 		{mode: "quit", want: "no fault remains; the last output:"},
 		{mode: "panic", want: "s1    panic: too deep"},
-		{mode: "flood", want: "s1 was killed, because the output of the run exceeds 128 MiB"},
+		{mode: "flood", want: "was killed, because the output of the run exceeds 128 MiB"},
 		{mode: "silent", want: "no progress: 0 successes in the minute after the faults, but 50 are required; " +
 			`in the whole run, the clients printed 0 call, 0 ok, 0 fail and 0 other lines; a client must start a line with "call OBJECT INPUT"`},
 		{mode: "print", system: System{Env: []string{"TEXT=OK"}}, want: "other lines; a client must start"},
+		{mode: "one lock", system: System{Invariant: func([]Line) error { panic("oops") }}, want: "the invariant panicked: oops"},
 		{mode: "wrong port", want: "no operation ever succeeded"},
 		{mode: "usage", want: "unknown flag"},
 		{mode: "print", system: System{Env: []string{"TEXT=ok 1"}}, want: `printed "ok 1" without a call`},

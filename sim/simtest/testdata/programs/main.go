@@ -24,8 +24,8 @@ func main() {
 	case "s panic":
 		recurse(100)
 	case "s flood":
-		for {
-			fmt.Printf("%1000s\n", "")
+		for range time.Tick(time.Microsecond) {
+			fmt.Printf("%10000s\n", "")
 		}
 	case "s usage":
 		log.Fatal("unknown flag", strings.Repeat("\n  -flag", 20))
