@@ -126,11 +126,6 @@ func newBackedUp(t *testing.T, members int, interval time.Duration, dir string) 
 				if c.fails.Load() {
 					return nil, errors.New("injected failure")
 				}
-				if strings.HasPrefix(writer, "log-") {
-					// The uploader and the schedule tick at the same virtual instant. If an upload took no time, it could
-					// request a base before the schedule had begun the snapshot that is due.
-					time.Sleep(time.Microsecond)
-				}
 				storage, err := backup.OpenDirectory(c.dir, writer)
 				return faultyStorage{Storage: storage, faults: c}, err
 			},

@@ -255,6 +255,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		case <-s.replica.Disk().Short():
 			s.evictForLog(ctx)
 		case <-s.uploader.usedDir:
+			s.onTick(ctx)           // a snapshot that is due also serves as a base
 			s.saveBaseIfNeeded(ctx) // a deletion would postpone this until the next upload
 			s.evictForOthers(ctx)
 		}
