@@ -84,7 +84,7 @@ PROCESS_PKGS = ./jepsen/... ./cmd/holdfast-bench ./cmd/holdfast-jepsen ./cmd/hol
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
 # Go 1.26's race detector can crash in a synctest bubble (https://go.dev/issue/78156). By default, every process that a
 # test starts would sleep for a second when it exits.
-RACE = GOTOOLCHAIN=go1.27.0 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
+RACE = GOTOOLCHAIN=go1.27.3 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
 
 # The seeds of docs/examples/register take one or two seconds each.
 EXAMPLE_SEEDS = 1-10

@@ -1,6 +1,6 @@
 module holdfast
 
-go 1.26.7
+go 1.26.8
 
 require (
 	filippo.io/age v1.3.2

@@ -1,6 +1,6 @@
 module holdfast/jepsen/external
 
-go 1.26.7
+go 1.26.8
 
 require (
 	github.com/antflydb/antfly/pkg/client v0.0.1

@@ -1,6 +1,6 @@
 module holdfast/jepsen/external/etcd37
 
-go 1.26.7
+go 1.26.8
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3
