@@ -14,7 +14,7 @@ BUILD = GOGC=400 $(GO) build -buildvcs=auto -o bin/
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
 .PHONY: help run cluster sim demo build simulator guest faults console dist clean
-.PHONY: test check nightly lint race integration fuzz golden
+.PHONY: test check nightly lint vulncheck race integration fuzz golden
 
 help:
 	@echo 'Durations are for two CPU cores. docs/internals/testing.md describes the tests and the tools that they need.'
@@ -101,6 +101,9 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 	GOGC=400 $(GO) vet -tags $(TAGS),nightly,lint,patroni ./...
 	GOGC=400 $(GO) tool -modfile=.ci/tools/go.mod staticcheck -tags $(TAGS),nightly,lint,patroni ./...
 	$(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
+
+vulncheck: ## look for known vulnerabilities in the dependencies and the installed Go release (needs the network)
+	$(GO) tool -modfile=.ci/tools/go.mod govulncheck $(TESTARGS) ./...
 
 # Only one test of the kernel is concurrent.
 race: ## test the server with the race detector (downloads Go 1.27)

@@ -47,6 +47,20 @@ jobs:
         env:
           GOTOOLCHAIN: auto # the simulator pins its Go release
 
+  # The result includes the standard library, and the packages are built with the newest Go release.
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          check-latest: true
+      - run: make vulncheck
+
   sweep:
     runs-on: ubuntu-latest
     timeout-minutes: 330
