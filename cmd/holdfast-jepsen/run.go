@@ -185,7 +185,7 @@ func buildMutant(ctx context.Context, m mutant.Mutant, dir string) (string, erro
 		return "", err
 	}
 	path := filepath.Join(dir, "holdfast")
-	build := flags.Build(ctx, "-trimpath", "-tags", "faults", "-o", path, "holdfast/cmd/holdfast")
+	build := flags.Build(ctx, "-trimpath", "-tags", "faults", "-o", path, patch.Module+"/cmd/holdfast")
 	build.Env = append(build.Env, "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)

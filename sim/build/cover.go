@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"holdfast/sim/patch"
 )
 
 // Coverage records which blocks of the store's source code have run. Keys have the form of a line in a Go coverage
@@ -37,7 +39,7 @@ func (b *Options) storeFolders(ctx context.Context) (folders []string, err error
 		return nil, fmt.Errorf("list the packages of the guest: %w", err)
 	}
 	for _, p := range packages {
-		folder, ours := strings.CutPrefix(p.ImportPath, "holdfast/")
+		folder, ours := strings.CutPrefix(p.ImportPath, patch.Module+"/")
 		if top, _, _ := strings.Cut(folder, "/"); ours && top != "sim" && top != "jepsen" {
 			folders = append(folders, folder)
 		}
@@ -70,8 +72,8 @@ func (c Coverage) instrument(file, source string) (string, error) {
 	text = coverCounter.ReplaceAllStringFunc(text, func(counter string) string {
 		i, _ := strconv.Atoi(coverCounter.FindStringSubmatch(counter)[1])
 		columns, _ := strconv.ParseUint(positions[i][3], 16, 32)
-		block := fmt.Sprintf("holdfast/%s:%s.%d,%s.%d %s",
-			file, positions[i][1], columns&0xffff, positions[i][2], columns>>16, statements[i][1])
+		block := fmt.Sprintf("%s/%s:%s.%d,%s.%d %s",
+			patch.Module, file, positions[i][1], columns&0xffff, positions[i][2], columns>>16, statements[i][1])
 		c[block] = false
 		return fmt.Sprintf("if %[1]s.Count[%[2]d] == 0 { %[1]s.Count[%[2]d] = 1; %[1]sReport(%[3]q) };", name, i, block)
 	})

@@ -55,7 +55,7 @@ func (m Mutant) FailsTest(ctx context.Context) (bool, error) {
 	pkg, name, _ := strings.Cut(m.Test, " ")
 	// The compiler's settings match the Makefile, to share its build cache.
 	cmd := flags.Command(ctx, "test", "-trimpath", "-gcflags=all=-dwarf=false", "-vet=off", "-tags=gate", "-v",
-		"-run=^"+name+"$", "holdfast/"+pkg)
+		"-run=^"+name+"$", patch.Module+"/"+pkg)
 	cmd.Env = append(cmd.Env, "CGO_ENABLED=0")
 	output, err := cmd.CombinedOutput()
 	if !strings.Contains(string(output), "=== RUN   "+name) {

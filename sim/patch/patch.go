@@ -12,10 +12,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 )
+
+// Module is the path of Holdfast's Go module, such as "holdfast".
+var Module = strings.TrimSuffix(reflect.TypeFor[Sources]().PkgPath(), "/sim/patch")
 
 // ErrConflict indicates that both an edit and the base overlay modify the same file.
 var ErrConflict = errors.New("changed twice")

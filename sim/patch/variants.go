@@ -60,7 +60,7 @@ func mergeVariants(original string, variants map[string]string, prefix string) (
 	if err != nil {
 		return "", err
 	}
-	insertions := []Insertion{{Offset: afterPackage, Text: site.Import}}
+	insertions := []Insertion{{Offset: afterPackage, Text: site.Import(Module)}}
 	added := map[string]bool{}
 	tail := ""
 	for n, id := range slices.Sorted(maps.Keys(variants)) {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"holdfast/sim/patch"
 )
 
-const module = "holdfast"
+var module = patch.Module
 
 // TestMain runs the tests in the root of the repository, to which all paths are relative.
 func TestMain(m *testing.M) {

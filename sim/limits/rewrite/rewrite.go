@@ -48,7 +48,7 @@ func File(folder, source string) (string, error) {
 	if len(w.insertions) == 0 {
 		return source, nil
 	}
-	w.insert(parsed.Name.End(), 0, `; import drawn "holdfast/sim/limits"`)
+	w.insert(parsed.Name.End(), 0, fmt.Sprintf("; import drawn %q", patch.Module+"/sim/limits"))
 	return patch.Insert(source, w.insertions), nil
 }
 

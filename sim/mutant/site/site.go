@@ -4,8 +4,10 @@ import (
 	"strconv"
 )
 
-// Import is the declaration that instrumented files add after their package clause.
-const Import = `; import mutants "holdfast/sim/mutant/site"`
+// Import returns the declaration that instrumented files add after their package clause, given the path of this module.
+func Import(module string) string {
+	return "; import mutants " + strconv.Quote(module+"/sim/mutant/site")
+}
 
 // Declaration returns the source code that declares a variable as a site of a mutant.
 func Declaration(variable, id string) string {
