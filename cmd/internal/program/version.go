@@ -9,7 +9,7 @@ import (
 
 // Version is the current or next release. It is defined in the source rather than by linker flags, so that builds are
 // reproducible.
-const Version = "0.1.0-dev"
+const Version = "0.1.0"
 
 // APIVersion lists the etcd API versions that the server and the client commands support.
 const APIVersion = "2, 3"
