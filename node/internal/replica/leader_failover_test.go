@@ -464,6 +464,29 @@ func TestLaggingFollowerIsNotCurrent(t *testing.T) {
 	}
 }
 
+// The first leader may yet enable authentication, so a member must not report that it is disabled.
+func TestPermissionsAreUnknownUntilClusterIsCreated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newStoppedCluster(t, 2, nil)
+		c.start(0)
+		c.start(1)
+		member := kernel.Member{ID: 1, PeerURLs: []string{"http://n0:2380"}, ClientURLs: []string{"http://n0:2379"}}
+		c.eventually("added", func() bool {
+			_, err := c.live[0].Propose(t.Context(), Internal(), &kernel.AddMember{Member: member})
+			return err == nil && len(c.live[0].Applied().Members) == 1
+		})
+		assert.Nil(t, c.live[0].CurrentAccess(), "with a leader")
+
+		c.stop(1)
+		c.eventually("no leader", func() bool { return c.live[0].Status().LeaderID == 0 })
+		assert.Nil(t, c.live[0].CurrentAccess(), "without a leader")
+
+		c.stop(0)
+		c.start(0)
+		assert.Nil(t, c.live[0].CurrentAccess(), "after a restart")
+	})
+}
+
 func TestEachConditionKeepsGateClosed(t *testing.T) {
 	for name, violate := range map[string]func(*Replica){
 		"unapplied entry of the same term": func(r *Replica) {

@@ -209,7 +209,8 @@ func (r *Replica) catchUpAtStart() {
 //
 // It tries to confirm them with the leader, and falls back to the latest local values so that an operator can inspect
 // and back up a cluster that has lost its quorum. The local values never regress across a restart. They are unknown
-// while the member is catching up with a leader, and if it has never caught up since it joined.
+// while the cluster is being created, while the member is catching up with a leader, and if it has never caught up
+// since it joined.
 func (r *Replica) CurrentAccess() *access.Access {
 	hasLeader := func() bool { return r.Status().LeaderID != 0 }
 	// Shortly after startup, allow time for a leader to make contact.
@@ -235,20 +236,24 @@ func (r *Replica) CurrentAccess() *access.Access {
 
 // lastKnownAccess returns the users and roles according to the local state and log, or nil if that data lacks this
 // member's client URLs. A member publishes its URLs after joining, so data that includes them also includes all earlier
-// permission changes.
+// permission changes. The initial members publish theirs before the first leader may enable authentication, so the result
+// is also nil until it has done so, or has set the cluster version.
 func (r *Replica) lastKnownAccess() *access.Access {
 	var a *access.Access
 	var members []kernel.Member
+	var version string
 	if r.gate.caughtUp() {
 		v := r.Applied()
 		a = v.Access
 		members = v.Members
+		version = v.ClusterVersion
 	} else if p, complete := r.preview.get(r.gate.catchUpTo.Load()); complete {
 		a = p.Access()
 		members = p.Members()
+		version = p.ClusterVersion()
 	}
 	hasOwnURLs := func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }
-	if !slices.ContainsFunc(members, hasOwnURLs) {
+	if !slices.ContainsFunc(members, hasOwnURLs) || version == "" && !a.Enabled {
 		return nil
 	}
 	return a
