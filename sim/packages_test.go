@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"holdfast/sim/build"
+	"holdfast/sim/patch"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,7 +23,7 @@ func imported(t *testing.T, program string, env ...string) []string {
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.Output()
 	require.NoError(t, err)
-	return strings.Fields(strings.ReplaceAll("\n"+string(out), "\nholdfast/", "\n"))
+	return strings.Fields(strings.ReplaceAll("\n"+string(out), "\n"+patch.Module+"/", "\n"))
 }
 
 // The reference lists exactly the packages of the daemon that the guest does not import.
