@@ -187,6 +187,22 @@ func TestEvictedConnectionRejectsWrites(t *testing.T) {
 	})
 }
 
+// Another goroutine has decided to close the connection, but has not done so yet.
+func TestRequestOnClosingConnectionIsNotMalformed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		c := f.dial()
+		c.roundTrip("GET", "/version", "")
+		f.server.mu.Lock()
+		open := f.server.sortedConns()[0]
+		f.server.mu.Unlock()
+		f.server.clientMemory.forget(open)
+		resp, _ := c.roundTrip("PUT", "/v2/keys/k", "value="+strings.Repeat("v", minTrackedBytes))
+		require.Equal(t, 503, resp.StatusCode)
+		require.False(t, f.stored("/k"))
+	})
+}
+
 // Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
 func TestSlowReadersDoNotBlockClientAgent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

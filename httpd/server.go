@@ -279,6 +279,9 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error, counts *request
 		rejectMalformed(ctx)
 		ctx.SetStatusCode(fasthttp.StatusNotImplemented)
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
+	case errors.Is(err, net.ErrClosed):
+		// A connection that is being closed to admit another one, or to free memory, may still deliver the response.
+		Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 	case isTimeout(err):
 		if s.stage.Load() >= stageRejectPartial {
 			Error(ctx, fasthttp.StatusServiceUnavailable,
