@@ -78,11 +78,17 @@ func (v *V3) Campaign(
 				return Candidate{}, 0, ErrCandidateGone
 			}
 			predecessor := result.Results[0].Page().KVs
-			if len(predecessor) == 0 {
-				return v.confirm(ctx, candidate, put, &result)
+			if len(predecessor) > 0 {
+				waiting = true
+				_, err = v.awaitChange(ctx, result.Revision, ownKey, mvcc.Span{Key: predecessor[0].Key})
+				continue
 			}
-			waiting = true
-			_, err = v.awaitChange(ctx, result.Revision, ownKey, mvcc.Span{Key: predecessor[0].Key})
+			if own := result.Results[1].Page().KVs[0]; own.Mod != put.Mod {
+				result, err = v.Do(ctx, confirmation(candidate, candidates, own.Value), linearizableRead)
+			}
+			if err != nil || result.Succeeded {
+				return candidate, result.Revision, err
+			}
 		}
 	}
 
@@ -116,17 +122,14 @@ func (v *V3) withdraw(ctx context.Context, own mvcc.Span, modRevision int64) {
 	_, _ = v.Do(context.WithoutCancel(ctx), txn, linearizableRead) // on failure, the key expires with its lease
 }
 
-// confirm completes the Campaign of a candidate that is first in line. If a concurrent Campaign has written the key
-// since put, confirm rewrites the key so that the other call cannot withdraw the candidate.
-func (v *V3) confirm(
-	ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result,
-) (_ Candidate, revision int64, err error) {
-	current := query.Results[1].Page().KVs[0] // the second range of the query reads the candidate's own key
-	if current.Mod != put.Mod {
-		revision, err = v.Proclaim(ctx, c, current.Value)
-		return c, revision, err
+// confirmation returns a transaction that rewrites the key of the leader c, so that a concurrent Campaign that has also
+// written the key cannot withdraw it. It fails if c no longer leads: a restore can bring back an older candidate.
+func confirmation(c Candidate, candidates mvcc.Span, value string) *mvcc.Txn {
+	noneOlder := mvcc.Compare{Span: candidates, Field: mvcc.FieldCreate, Relation: mvcc.Greater, Number: c.Create - 1}
+	return &mvcc.Txn{
+		If:   []mvcc.Compare{c.exists(), noneOlder},
+		Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}},
 	}
-	return c, query.Revision, nil
 }
 
 // Proclaim replaces a candidate's value. The error may be ErrCandidateGone.
