@@ -84,7 +84,7 @@ func (v *V3) Campaign(
 				continue
 			}
 			if own := result.Results[1].Page().KVs[0]; own.Mod != put.Mod {
-				result, err = v.Do(ctx, confirmation(candidate, candidates, own.Value), linearizableRead)
+				result, err = v.Do(ctx, confirmation(candidate, candidates), linearizableRead)
 			}
 			if err != nil || result.Succeeded {
 				return candidate, result.Revision, err
@@ -124,11 +124,11 @@ func (v *V3) withdraw(ctx context.Context, own mvcc.Span, modRevision int64) {
 
 // confirmation returns a transaction that rewrites the key of the leader c, so that a concurrent Campaign that has also
 // written the key cannot withdraw it. It fails if c no longer leads: a restore can bring back an older candidate.
-func confirmation(c Candidate, candidates mvcc.Span, value string) *mvcc.Txn {
+func confirmation(c Candidate, candidates mvcc.Span) *mvcc.Txn {
 	noneOlder := mvcc.Compare{Span: candidates, Field: mvcc.FieldCreate, Relation: mvcc.Greater, Number: c.Create - 1}
 	return &mvcc.Txn{
 		If:   []mvcc.Compare{c.exists(), noneOlder},
-		Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}},
+		Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Lease: c.Lease, IgnoreValue: true}},
 	}
 }
 

@@ -20,13 +20,15 @@ func TestOnlyOldestCandidateIsConfirmed(t *testing.T) {
 			require.NoError(t, err)
 			return result
 		}
-		older := node.Candidate{Key: "lock/b", Create: do(&mvcc.Put{Key: "lock/b"}).Revision}
+		older := node.Candidate{Key: "lock/b", Create: do(&mvcc.Put{Key: "lock/b", Value: "proclaimed"}).Revision}
 		newer := node.Candidate{Key: "lock/a", Create: do(&mvcc.Put{Key: "lock/a"}).Revision}
 		confirmed := func(c node.Candidate) bool {
-			return do(node.Confirmation(c, mvcc.Span{Key: "lock/", End: "lock0"}, "")).Succeeded
+			return do(node.Confirmation(c, mvcc.Span{Key: "lock/", End: "lock0"})).Succeeded
 		}
 		assert.False(t, confirmed(newer))
 		assert.True(t, confirmed(older))
+		stored := do(&mvcc.Range{Span: mvcc.Span{Key: older.Key}})
+		assert.Equal(t, "proclaimed", stored.Page().KVs[0].Value)
 
 		do(&mvcc.Delete{Span: mvcc.Span{Key: older.Key}})
 		assert.False(t, confirmed(older))

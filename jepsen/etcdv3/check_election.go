@@ -70,8 +70,8 @@ func (c *checker) mayBeElectionStep(rev *revision) bool {
 }
 
 // mayBeCampaignStep reports whether a Lock or Campaign request may have caused the only event of a revision. The request
-// writes its key, and writes it again on winning if another request has changed it. If it fails, it deletes the version
-// that it wrote.
+// writes its key, and writes it again on winning, with the current value, if another request has changed it. If it fails,
+// it deletes the version that it wrote.
 func (c *checker) mayBeCampaignStep(o *Op, rev *revision) bool {
 	r := &o.Request
 	e := rev.events[0]
@@ -82,7 +82,8 @@ func (c *checker) mayBeCampaignStep(o *Op, rev *revision) bool {
 	rewrite := e.KV
 	rewrite.Value = r.Value
 	put := &Request{Kind: Put, Span: Span{Key: e.Key}, Value: e.Value, Lease: e.Lease}
-	return rev.number > start && (r.nominates(e.KV) || e.Prev.Mod > start && r.nominates(rewrite)) && rev.resultsFrom(put)
+	rewritten := e.Prev.Mod > start && e.Value == e.Prev.Value && r.nominates(rewrite)
+	return rev.number > start && (r.nominates(e.KV) || rewritten) && rev.resultsFrom(put)
 }
 
 // checkElections checks the responses of the Lock and Election services against the keys at their revisions.
