@@ -232,6 +232,9 @@ func (f *formation) lookupHost(name string) (ips []string) {
 func (f *formation) request(who int, to []*machine, c operator.Change, retryFor time.Duration, then func(done bool)) {
 	c.Op = operator.Request
 	task := operator.Task{Changes: []operator.Change{c}, RetryFor: retryFor}
+	if f.w.plan.Slowdown.Step() > 0 { // an authorized change takes four round trips, which can exceed the default
+		task.ResponseTimeout = operatorTimeout
+	}
 	for _, m := range to {
 		url := clientURL(m)
 		if c.Path == "/readyz" {
