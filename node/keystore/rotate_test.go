@@ -7,39 +7,33 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"holdfast/internal/bubble"
 	"holdfast/node/internal/replica"
+	"holdfast/wal/durable"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// interrupted is a context that is canceled the nth time it is checked.
-type interrupted struct {
-	context.Context
-	left atomic.Int32
-	stop context.CancelFunc
-}
-
-func interruptedAfter(n int) *interrupted {
-	ctx, stop := context.WithCancel(context.Background())
-	c := &interrupted{Context: ctx, stop: stop}
-	c.left.Store(int32(n))
-	return c
-}
-
-func (c *interrupted) Done() <-chan struct{} {
-	if c.left.Add(-1) < 0 {
-		c.stop()
-	}
-	return c.Context.Done()
-}
-
 // Rotate can be interrupted at each step: all secrets stay readable, and the next one completes it. If the old key were
 // removed before all secrets are encrypted with the new one, this test would fail.
 func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
+		// Syncs take virtual time during the rotations, so a deadline always interrupts the same write. Without the delay,
+		// a write could complete before Rotate notices the deadline.
+		const syncTime = time.Millisecond
+		var slow atomic.Bool
+		original := durable.Do
+		t.Cleanup(func() { durable.Do = original })
+		durable.Do = func(op, path string, do func() error) error {
+			if slow.Load() && op == "sync" {
+				time.Sleep(syncTime)
+			}
+			return original(op, path, do)
+		}
+
 		k := StartCluster(t, 1)[0]
 		const secrets = 8
 		for i := range secrets {
@@ -47,11 +41,12 @@ func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
 		}
 		before, err := readKeys(k.file)
 		require.NoError(t, err)
+		slow.Store(true)
 		halfway := 0
 		for n, done := 0, false; !done; n++ {
-			ctx := interruptedAfter(n)
+			ctx, cancel := context.WithTimeout(background, time.Duration(n)*syncTime+time.Nanosecond) // just after n syncs
 			_, err := k.Rotate(ctx, replica.Unprivileged())
-			ctx.stop()
+			cancel()
 			done = err == nil
 			for i := range secrets {
 				k.gives(t, fmt.Sprint("s", i), fmt.Sprint("value ", i))
@@ -65,6 +60,7 @@ func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
 				}
 			}
 		}
+		slow.Store(false)
 		assert.Greater(t, halfway, secrets/2, "a rotation that was interrupted needs the old key")
 		after, err := readKeys(k.file)
 		require.NoError(t, err)
