@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -33,18 +34,20 @@ func TestBlockedAttemptDoesNotDelayOthers(t *testing.T) {
 
 // The error includes both the cancellation cause and the last attempt's error.
 func TestCanceledRetryLoopReportsLastError(t *testing.T) {
-	ctx, cancel := context.WithCancelCause(t.Context())
-	defer cancel(nil)
-	rejected := errors.New("rejected")
-	gone := errors.New("the process exited")
-	_, err := firstSuccess(ctx, time.Millisecond, func(_ context.Context, n int) error {
-		if n == 3 {
-			cancel(gone)
-		}
-		return rejected
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		rejected := errors.New("rejected")
+		gone := errors.New("the process exited")
+		_, err := firstSuccess(ctx, time.Millisecond, func(_ context.Context, n int) error {
+			if n == 3 {
+				cancel(gone)
+			}
+			return rejected
+		})
+		require.ErrorIs(t, err, gone)
+		require.ErrorIs(t, err, rejected)
 	})
-	require.ErrorIs(t, err, gone)
-	require.ErrorIs(t, err, rejected)
 }
 
 // The number of concurrent attempts is limited. When an attempt finishes, another starts.
