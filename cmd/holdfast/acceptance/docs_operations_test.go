@@ -18,6 +18,9 @@ import (
 // fakeMachines replaces ssh, sudo and systemctl. Machine N keeps its files under mN/ and reads its certificates from
 // the working directory. The shared directory backups/ stands in for the bucket. Every node gets a long election timeout,
 // so that a busy host does not cause elections.
+//
+// "systemctl start" blocks unless it has --no-block, as it does with the real unit. It waits until the node has joined,
+// which is longer than systemd waits, because "status --wait" cannot wait for a node that has not contacted the cluster.
 const fakeMachines = `
 localize() {
 	sed "s|/etc/holdfast/holdfast.yaml|m$machine/holdfast.yaml|g; s|/etc/holdfast/||g; s|/var/backups/holdfast|backups|g; s|/var/|m$machine/var/|g"
@@ -43,7 +46,11 @@ systemctl() {
 	case $1 in
 	start)
 		env -i PATH="$PATH" holdfast agent --config m$machine/holdfast.yaml --election-timeout 2000 >&2 &
-		echo $! >m$machine/pid ;;
+		echo $! >m$machine/pid
+		until [ "$2" = --no-block ] || curl -fs -o /dev/null http://10.0.0.$machine:4200/readyz; do
+			kill -0 $! # fails if the node has exited
+			sleep 0.05
+		done ;;
 	stop | disable)
 		kill $(cat m$machine/pid) || true # a removed member exits by itself
 		wait $(cat m$machine/pid) || true ;;
