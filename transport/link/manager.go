@@ -624,13 +624,14 @@ func (m *Manager) obsolete(l *Link, peers []string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	preferred := m.linkTo(l.peer.Process)
+	replaced := preferred != nil && preferred != l // a stalled link can resume at any time, even while mu is held
 	needed := slices.ContainsFunc(peers, func(addr string) bool { return m.isAt(l, addr) })
 	switch {
-	case l.IsStalled() && (preferred != nil || !needed):
+	case l.IsStalled() && (replaced || !needed):
 		return ErrStalled
 	case l.IsStalled() || !l.dialed: // the dialer decides whether a link is still useful
 		return nil
-	case preferred != l && l.unusedTicks >= redundantTicks, !needed && l.unusedTicks >= idleTicks:
+	case replaced && l.unusedTicks >= redundantTicks, !needed && l.unusedTicks >= idleTicks:
 		return errUnused
 	}
 	return nil

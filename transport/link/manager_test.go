@@ -72,6 +72,26 @@ func TestRedundantLinkIsKeptForItsCalls(t *testing.T) {
 	})
 }
 
+// The only link to a peer is never obsolete, even if it resumes during the decision.
+func TestResumingLinkIsNotRedundant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.NewMemory()
+		a := startMember(t, network, "a", addrB)
+		startMember(t, network, "b")
+		l := a.get(t, addrB)
+		sleep(settle) // the link is now unused
+
+		go func() {
+			for stalled := true; t.Context().Err() == nil; stalled = !stalled {
+				l.lanes[controlLane].stalled.Store(stalled)
+			}
+		}()
+		for range 100_000 {
+			require.NoError(t, a.obsolete(l, []string{addrB}))
+		}
+	})
+}
+
 func TestLinkToOtherAddressIsClosedWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
