@@ -72,7 +72,7 @@ func TestRedundantLinkIsKeptForItsCalls(t *testing.T) {
 	})
 }
 
-// The only link to a peer is never obsolete, even if it resumes during the decision.
+// The only link to one of Config.Peers is never obsolete, even if it resumes during the decision.
 func TestResumingLinkIsNotRedundant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
