@@ -51,6 +51,8 @@ type node struct {
 
 	// term is the highest term found in the data directory.
 	term uint64
+	// replacedAt is when the member was last replaced, or nil if it never was.
+	replacedAt atomic.Pointer[time.Time]
 }
 
 // endpoint returns the node's URL as recorded in the history. Its scheme is always http; dial adds TLS if needed.

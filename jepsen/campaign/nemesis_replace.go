@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 
 	"holdfast/jepsen/process"
 
@@ -28,6 +29,7 @@ func replace(ctx context.Context, in *injection) error {
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", n.Name, err)
 	}
+	n.replacedAt.Store(new(time.Now()))
 	if err := os.RemoveAll(n.DataDir); err != nil {
 		return err
 	}

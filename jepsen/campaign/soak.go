@@ -65,10 +65,14 @@ func (r *runner) checkGrowth(ctx context.Context) {
 	r.report("growth", r.cfg.Nodes*len(resources), each(r.members(), func(n *node) (all error) {
 		series := make([][]point, len(resources))
 		for process.Sleep(ctx, r.cfg.Time/300) {
-			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
-			if values != nil {
-				fmt.Fprintf(samples, "%.0f %s %.1f\n", time.Since(r.began).Seconds(), n.Name, values)
+			values, err := r.sample(ctx, n)
+			expected, errExpected := r.expectedDiskUsage(n)
+			if err != nil || errExpected != nil {
+				continue // the member is down or paused, or a file has just been deleted
 			}
+			fmt.Fprintf(samples, "%.0f %s %.1f\n", time.Since(r.began).Seconds(), n.Name, values)
+			disk := &values[len(values)-1]
+			*disk = max(*disk, expected)
 			for i, v := range values {
 				series[i] = append(series[i], point{at: time.Since(r.began), value: v})
 			}
@@ -98,20 +102,31 @@ func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
 	heap, errHeap := metrics.Sum(heapMetric)
 	descriptors, errDescriptors := process.Descriptors(pid)
 	usage, errUsage := process.UsageOf(pid)
-	var disk float64
-	errDisk := filepath.Walk(n.DataDir, func(_ string, info fs.FileInfo, err error) error {
-		if err == nil {
-			disk += float64(info.Size())
-		}
-		return err
-	})
+	disk, errDisk := directoryMiB(n.DataDir)
 	if err := errors.Join(errGoroutines, errHeap, errDescriptors, errUsage, errDisk); err != nil {
 		return nil, err
 	}
-	return []float64{
-		goroutines, float64(descriptors), float64(usage.Resident) / mebibyte, heap / mebibyte,
-		max(disk/mebibyte, retainedLogMiB),
-	}, nil
+	return []float64{goroutines, float64(descriptors), float64(usage.Resident) / mebibyte, heap / mebibyte, disk}, nil
+}
+
+// expectedDiskUsage returns the size in MiB up to which n's data directory may grow while its log fills. A replaced member
+// starts with an empty log, so until it has warmed up, it may catch up with the first member, which is never replaced.
+func (r *runner) expectedDiskUsage(n *node) (float64, error) {
+	if replaced := n.replacedAt.Load(); replaced == nil || time.Since(*replaced) >= warmUp {
+		return retainedLogMiB, nil
+	}
+	first, err := directoryMiB(r.nodes[0].DataDir)
+	return max(first, retainedLogMiB), err
+}
+
+func directoryMiB(dir string) (size float64, err error) {
+	err = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			size += float64(info.Size()) / mebibyte
+		}
+		return err
+	})
+	return size, err
 }
 
 var (

@@ -5,12 +5,16 @@ package campaign
 import (
 	"math"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // series returns an hour of samples.
@@ -83,6 +87,30 @@ func TestSoakEvaluationRequiresEnoughSamples(t *testing.T) {
 	for _, points := range [][]point{nil, flat[:2*minSamples], append(flat[:200:200], flat[598:]...)} {
 		_, err := resources[0].evaluate(points)
 		assert.ErrorIs(t, err, errTooFewSamples)
+	}
+}
+
+func TestReplacedMemberMayRefillItsLogDuringWarmUp(t *testing.T) {
+	const firstMiB = 3 * retainedLogMiB
+	first := &node{Node: &process.Node{DataDir: t.TempDir()}}
+	log := filepath.Join(first.DataDir, "log")
+	require.NoError(t, os.WriteFile(log, nil, 0o600))
+	require.NoError(t, os.Truncate(log, firstMiB*mebibyte))
+	r := &runner{cluster: cluster{nodes: []*node{first}}}
+	for _, c := range []struct {
+		name       string
+		replacedAt *time.Time
+		want       float64
+	}{
+		{name: "never replaced", want: retainedLogMiB},
+		{name: "just replaced", replacedAt: new(time.Now()), want: firstMiB},
+		{name: "warmed up", replacedAt: new(time.Now().Add(-warmUp)), want: retainedLogMiB},
+	} {
+		var n node
+		n.replacedAt.Store(c.replacedAt)
+		expected, err := r.expectedDiskUsage(&n)
+		require.NoError(t, err, c.name)
+		assert.InDelta(t, c.want, expected, 1, c.name) // the directory itself has a size
 	}
 }
 
