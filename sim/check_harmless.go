@@ -45,15 +45,15 @@ func (w *world) checkHarmless(run *jepsen.Run) jepsen.Result {
 	return c.Result()
 }
 
-// checkKeepsUp is called when the disk of one follower stalls until the given time. It checks that the follower is then at
-// most an election timeout behind the other members.
+// checkKeepsUp is called when the disk of one follower stalls until the given time. It checks that the follower's keys are
+// then at most an election timeout behind those of the other members.
 func (w *world) checkKeepsUp(m *machine, until int64) {
 	maxLag := w.plan.Knobs.ElectionTimeout
 	if until-int64(maxLag) <= w.Now() {
 		return
 	}
 	w.At(until-int64(maxLag), func() {
-		committed := w.applied
+		committed := w.lastChange()
 		w.At(until-1, func() {
 			if w.lastApplied(m) < committed {
 				w.violate(anomaly.Overreaction, m, "%s waits for its stalled disk to apply entry %d, which was committed %v ago",
@@ -61,6 +61,17 @@ func (w *world) checkKeepsUp(m *machine, until int64) {
 			}
 		})
 	})
+}
+
+// lastChange returns the highest applied log index whose entry changed keys, or 0. The leader sends no commit notice for
+// other entries, such as keepalives, so a follower with a stalled disk learns of their commit only from the next entry.
+func (w *world) lastChange() (index uint64) {
+	for i := range w.commits {
+		if c := &w.commits[i]; len(c.Events) > 0 || len(c.Stamps) > 0 {
+			index = max(index, c.LogIndex)
+		}
+	}
+	return index
 }
 
 // overdueSyncs returns the parts of the leader's syncs that clearly exceed the election timeout. The checkers add them to

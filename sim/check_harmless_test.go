@@ -62,6 +62,24 @@ func TestHarmlessRunAllowsElectionsOnlyAtStartup(t *testing.T) {
 	assert.Equal(t, "m3 started an election for term 3", details(result.Findings))
 }
 
+func TestStalledFollowerMustApplyOnlyChangesOfKeys(t *testing.T) {
+	v2 := jepsen.Commit{LogIndex: 5, Events: []jepsen.Event{{Index: 1}}}
+	v3 := jepsen.Commit{LogIndex: 6, Stamps: []jepsen.Stamp{{Revision: 2}}}
+	keepalive := jepsen.Commit{LogIndex: 7}
+	for name, c := range map[string]struct {
+		commits []jepsen.Commit
+		want    uint64
+	}{
+		"no change":      {commits: []jepsen.Commit{keepalive}, want: 0},
+		"v2 change":      {commits: []jepsen.Commit{v2, keepalive}, want: 5},
+		"v3 change":      {commits: []jepsen.Commit{v2, v3, keepalive}, want: 6},
+		"lagging member": {commits: []jepsen.Commit{v2, v3, v2}, want: 6},
+	} {
+		w := &world{commits: c.commits}
+		assert.Equal(t, c.want, w.lastChange(), name)
+	}
+}
+
 func TestOnlyTheExcessOfASyncIsOverdue(t *testing.T) {
 	w := harmlessWorld()
 	w.plan.Knobs.ElectionTimeout = time.Second
