@@ -34,9 +34,7 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 sim: guest ## simulate clusters under faults, and check their histories (about 2 minutes, after the build)
 	bin/holdfast-sim sweep --preset quick
 
-# go list downloads the dependencies of the guest, which must be present before they can be patched.
 demo: simulator ## watch the simulator find, shrink and explain a real Raft bug (about 5 minutes)
-	@GOOS=wasip1 GOARCH=wasm $(GO) list -deps ./sim/guest >/dev/null
 	@bin/holdfast-sim demo
 
 ##@ Build
@@ -46,7 +44,6 @@ build: simulator ## build holdfast, holdfast-sim, holdfast-bench and holdfast-je
 
 simulator:
 	@echo "building bin/holdfast-sim (a few minutes the first time)"
-	@$(GO) mod download github.com/tetratelabs/wazero
 	@GOGC=400 GOOS= GOARCH= $(GO) run -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild -buildvcs=auto -o bin/ ./cmd/holdfast-sim
 
 guest: simulator ## build the simulator, and the members and clients that it runs

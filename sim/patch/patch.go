@@ -254,7 +254,7 @@ func (s Sources) given() (map[string]string, error) {
 	return replace, nil
 }
 
-// locate runs the go command to find the directories of the modules to edit.
+// locate runs the go command to download the modules to edit, and to find their directories.
 func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[string]module, error) {
 	out, err := s.run(ctx, "env", "GOROOT", "GOMODCACHE", "GOMOD")
 	if err != nil {
@@ -271,24 +271,27 @@ func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[stri
 	p.main = filepath.Dir(gomod)
 	p.gomod = gomod
 	dirs := map[string]module{"": {dir: p.main}, GOROOT: {dir: filepath.Join(goroot, "src")}}
-	args := []string{"list", "-m", "-f", "{{.Path}}\t{{.Version}}\t{{.Dir}}"}
+	var flags []string
 	if s.Modfile != "" {
 		if p.gomod, err = filepath.Abs(s.Modfile); err != nil {
 			return nil, err
 		}
-		args = append(args, "-modfile", p.gomod)
+		flags = []string{"-modfile", p.gomod}
 	}
-	known := len(args)
-	args = append(args, s.Modules...)
+	paths := slices.Clone(s.Modules)
 	for _, e := range edits {
-		if _, ok := dirs[e.Module]; !ok && !slices.Contains(args[known:], e.Module) {
-			args = append(args, e.Module)
+		if _, ok := dirs[e.Module]; !ok && !slices.Contains(paths, e.Module) {
+			paths = append(paths, e.Module)
 		}
 	}
-	if len(args) == known {
+	if len(paths) == 0 {
 		return dirs, nil
 	}
-	if out, err = s.run(ctx, args...); err != nil {
+	// go list reports no directory for a module that no build has downloaded yet.
+	if _, err = s.run(ctx, slices.Concat([]string{"mod", "download"}, flags, paths)...); err != nil {
+		return nil, err
+	}
+	if out, err = s.run(ctx, slices.Concat([]string{"list", "-m", "-f", "{{.Path}}\t{{.Version}}\t{{.Dir}}"}, flags, paths)...); err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(out) {
@@ -296,9 +299,9 @@ func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[stri
 			dirs[f[0]] = module{path: f[0], version: f[1], dir: f[2]}
 		}
 	}
-	for _, path := range args[known:] {
+	for _, path := range paths {
 		if _, ok := dirs[path]; !ok {
-			return nil, fmt.Errorf("module %s has not been downloaded; run go mod download", path)
+			return nil, fmt.Errorf("go list: module %s has no directory", path)
 		}
 	}
 	return dirs, nil

@@ -111,6 +111,20 @@ func TestOverlayPatchesGOROOTInModuleCache(t *testing.T) {
 	assert.Equal(t, "8", string(said))
 }
 
+// The first build in a fresh clone has not downloaded the dependencies to edit.
+func TestEditedDependencyIsDownloaded(t *testing.T) {
+	dir := tree(t)
+	edits := slices.DeleteFunc(slices.Clone(everywhere), func(e Edit) bool { return e.Module == GOROOT })
+	require.NoError(t, Check(t.Context(), Sources{Dir: dir}, edits))
+	cache, err := Sources{}.run(t.Context(), "env", "GOMODCACHE")
+	require.NoError(t, err)
+	t.Setenv("GOPROXY", "file://"+filepath.ToSlash(filepath.Join(strings.TrimSpace(cache), "cache", "download")))
+	t.Setenv("GOMODCACHE", t.TempDir())
+	t.Cleanup(func() { assert.NoError(t, exec.Command("go", "clean", "-modcache").Run()) }) // its files are read-only
+
+	assert.NoError(t, Check(t.Context(), Sources{Dir: dir}, edits))
+}
+
 // A base overlay is preserved, including its relative paths, unless it conflicts with an edit.
 func TestWritePreservesBaseOverlay(t *testing.T) {
 	dir := tree(t)
