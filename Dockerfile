@@ -1,6 +1,6 @@
 # The default image contains only the holdfast binary and the public CA certificates. The target "etcd" replaces etcd's
 # image. See docs/guides/containers.md.
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 
 FROM ${GO_IMAGE} AS build
 WORKDIR /src

@@ -79,9 +79,8 @@ SIM_PKGS     = ./kernel/... ./sim/... ./cmd/holdfast-sim ./cmd/internal/...
 PROCESS_PKGS = ./jepsen/... ./cmd/holdfast-bench ./cmd/holdfast-jepsen ./cmd/holdfast/acceptance
 
 TESTFLAGS = -toolexec 'env GOGC=400' -vet=off $(TESTARGS)
-# Go 1.26's race detector can crash in a synctest bubble (https://go.dev/issue/78156). By default, every process that a
-# test starts would sleep for a second when it exits.
-RACE = GOTOOLCHAIN=go1.27.3 CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
+# By default, every process that a test starts would sleep for a second when it exits.
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags $(TAGS) $(TESTFLAGS)
 
 # The seeds of docs/examples/register take one or two seconds each.
 EXAMPLE_SEEDS = 1-10
@@ -103,7 +102,7 @@ vulncheck: ## look for known vulnerabilities in the dependencies and the install
 	$(GO) tool -modfile=.ci/tools/go.mod govulncheck $(TESTARGS) ./...
 
 # Only one test of the kernel is concurrent.
-race: ## test the server with the race detector (downloads Go 1.27)
+race: ## test the server with the race detector
 	GOGC=400 $(RACE) $(SERVER_PKGS)
 	$(RACE) -run TestViewsCanBeReadDuringApply ./kernel
 

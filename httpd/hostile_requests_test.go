@@ -35,7 +35,7 @@ func TestHostileRequestsGetExpectedResponses(t *testing.T) {
 	byStatus := map[int]map[string]string{
 		200: {
 			"length and chunks":      head + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n" + lastChunk,
-			"long chunk extension":   chunked + "5;" + data + "\r\nvalue\r\n" + lastChunk,
+			"chunk extension":        chunked + "5;" + data[:1000] + "\r\nvalue\r\n" + lastChunk,
 			"many short headers":     get("/v2/keys/", strings.Repeat("X: v\r\n", 1000)+"X: v"),
 			"unknown parameters":     put(fill("a=b&")),
 			"repeated parameters":    put(fill("dir=0&")),
@@ -59,6 +59,7 @@ func TestHostileRequestsGetExpectedResponses(t *testing.T) {
 			"overflowing chunk size": chunked + "ffffffffffffffff\r\nvalue\r\n" + lastChunk,
 			"missing chunk size":     chunked + "\r\nvalue\r\n" + lastChunk,
 			"overlong chunk":         chunked + "5\r\nvaluevalue\r\n" + lastChunk,
+			"long chunk extension":   chunked + "5;" + data + "\r\nvalue\r\n" + lastChunk,
 			"many new directories":   request("PUT", "/v2/keys"+strings.Repeat("/d", tree.MaxDepth), "value=v"),
 			"empty escape in a key":  get("/v2/keys/%"),
 			"short escape in a key":  get("/v2/keys/%0"),

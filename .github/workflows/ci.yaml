@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 45
     # The tests use Debian 12's etcdctl 3.4, and create network namespaces and cgroups.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     env:
       GOTOOLCHAIN: auto # the simulator pins its Go release
@@ -24,6 +24,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22 # Debian 12's is too old for Playwright
+          node-version: 26 # Debian 12's is too old
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run

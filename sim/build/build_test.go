@@ -13,7 +13,7 @@ import (
 // The build is reproducible across directories.
 func TestGuestBuildIsReproducible(t *testing.T) {
 	sources := map[string]string{
-		"go.mod":  "module guest\n\ngo 1.26.0\n",
+		"go.mod":  "module guest\n\ngo 1.27.0\n",
 		"main.go": "package main\n\nfunc main() { panic(\"a panic names its source file\") }\n",
 	}
 	var modules [2][]byte

@@ -125,7 +125,7 @@ func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
 			calls += fmt.Sprintf("case \"%d\": p%[1]d.Main()\n", i)
 		}
 	}
-	write("go.mod", "module guest\n\ngo 1.26.0\n")
+	write("go.mod", "module guest\n\ngo 1.27.0\n")
 	write("main.go", "package main\nimport \"os\"\n"+imports+"func main() {\nswitch os.Args[0] {\n"+calls+"}\n}\n")
 	out := filepath.Join(dir, "guest.wasm")
 	require.NoError(t, Guest(t.Context(), Options{Package: ".", Dir: dir, Out: out, PlainScheduler: plain}))

@@ -27,9 +27,9 @@ func oneThread() []patch.Edit {
 	if gp.m.locks < 0 {
 		throw("lock count")
 	}
-	gp.m.locks++
+	gp.m.locks += mutexMLocksDelta
 `,
-			New: "\tgetg().m.locks++\n",
+			New: "\tgetg().m.locks += mutexMLocksDelta\n",
 		},
 		{
 			Module: patch.GOROOT, File: "runtime/lock_wasip1.go",
@@ -37,12 +37,12 @@ func oneThread() []patch.Edit {
 		throw("unlock of unlocked lock")
 	}
 	gp := getg()
-	gp.m.locks--
+	gp.m.locks -= mutexMLocksDelta
 	if gp.m.locks < 0 {
 		throw("lock count")
 	}
 `,
-			New: "\tgetg().m.locks--\n",
+			New: "\tgetg().m.locks -= mutexMLocksDelta\n",
 		},
 		{
 			Module: patch.GOROOT, File: "runtime/proc.go",
@@ -130,7 +130,7 @@ func oneThread() []patch.Edit {
 		}
 	}
 `,
-			New: "\tgetg().m.locks++\n",
+			New: "\tgetg().m.locks += mutexMLocksDelta\n",
 		},
 		{
 			Module: patch.GOROOT, File: "runtime/select.go",
@@ -142,7 +142,7 @@ func oneThread() []patch.Edit {
 		unlock(&c.lock)
 	}
 `,
-			New: "\tgetg().m.locks--\n",
+			New: "\tgetg().m.locks -= mutexMLocksDelta\n",
 		},
 		{
 			Module: patch.GOROOT, File: "runtime/select.go",
@@ -163,7 +163,7 @@ func oneThread() []patch.Edit {
 		unlock(&lastc.lock)
 	}
 `,
-			New: "\tgetg().m.locks--\n",
+			New: "\tgetg().m.locks -= mutexMLocksDelta\n",
 		},
 		{
 			Module: patch.GOROOT, File: "runtime/os_wasip1.go",

@@ -45,7 +45,7 @@ type Sources struct {
 
 // Toolchain is the Go release used for builds that patch GOROOT. It is pinned because such edits depend on the exact
 // runtime source. The go command downloads it if necessary.
-const Toolchain = "go1.26.8"
+const Toolchain = "go1.27.5"
 
 // Flags holds the values of the go command's -overlay and -modfile flags. A field is empty if the flag is not needed.
 type Flags struct {

@@ -37,7 +37,7 @@ func TestEditRequiresExactlyOneMatch(t *testing.T) {
 func tree(t *testing.T) string {
 	dir := t.TempDir()
 	for name, content := range map[string]string{
-		"go.mod": "module main.test\n\ngo 1.26.0\n\nrequire github.com/cespare/xxhash/v2 v2.3.0\n",
+		"go.mod": "module main.test\n\ngo 1.27.0\n\nrequire github.com/cespare/xxhash/v2 v2.3.0\n",
 		"go.sum": "github.com/cespare/xxhash/v2 v2.3.0 h1:UL815xU9SqsFlibzuggzjXhog7bL6oX9BbNZnL2UFvs=\n" +
 			"github.com/cespare/xxhash/v2 v2.3.0/go.mod h1:VGX0DQ3Q6kWi7AoAeZDth3/j3BFtOZR5XLFGgcrjCOs=\n",
 		"main.go": "package main\n\nimport (\n\t\"fmt\"\n\t\"strconv\"\n\n\t\"github.com/cespare/xxhash/v2\"\n)\n\n" +

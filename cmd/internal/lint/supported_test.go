@@ -87,7 +87,7 @@ func visibleParts(t types.Type) (parts []types.Type) {
 func TestLintDetectsExposedTypes(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, fstest.MapFS{
-		"go.mod":       {Data: []byte("module holdfast\n\ngo 1.26\n")},
+		"go.mod":       {Data: []byte("module holdfast\n\ngo 1.27\n")},
 		"node/node.go": {Data: []byte("package node; type T struct{}")},
 	}))
 	for source, problems := range map[string]int{

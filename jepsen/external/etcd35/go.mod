@@ -1,6 +1,6 @@
 module etcd35
 
-go 1.26.0
+go 1.27.5
 
 tool go.etcd.io/etcd/etcdutl/v3
 

@@ -53,7 +53,7 @@ var storageTests = map[string]storageTest{
 	"Create":                                     with(suite.RunTestCreate, (*store).keyValidation),
 	"CreateWithTTL":                              on(suite.RunTestCreateWithTTL),
 	"CreateWithKeyExist":                         on(suite.RunTestCreateWithKeyExist),
-	"Get":                                        on(suite.RunTestGet),
+	"Get":                                        with(suite.RunTestGet, (*store).increaseRevision),
 	"KeySchema":                                  on(suite.RunTestKeySchema),
 	"UnconditionalDelete":                        on(suite.RunTestUnconditionalDelete),
 	"ConditionalDelete":                          on(suite.RunTestConditionalDelete),
@@ -81,6 +81,11 @@ var storageTests = map[string]storageTest{
 	"GuaranteedUpdateWithConflict":              on(suite.RunTestGuaranteedUpdateWithConflict),
 	"GuaranteedUpdateWithSuggestionAndConflict": on(suite.RunTestGuaranteedUpdateWithSuggestionAndConflict),
 	"TransformationFailure":                     on(suite.RunTestTransformationFailure),
+	"OptimisticConcurrency": func(ctx context.Context, t *testing.T, s *store) {
+		suite.RunTestOptimisticConcurrency(ctx, t, s, false, s.lists)
+	},
+	"UpdateOnce": func(ctx context.Context, t *testing.T, s *store) { suite.RunTestUpdateOnce(ctx, t, s, "", s.codec) },
+	"DeleteOnce": func(ctx context.Context, t *testing.T, s *store) { suite.RunTestDeleteOnce(ctx, t, s, "", s.codec) },
 
 	"GetListRecursivePrefix":         on(suite.RunTestGetListRecursivePrefix),
 	"GetListWithoutErrorAggregation": with(suite.RunTestGetListWithoutErrorAggregation, corruptionError),
@@ -112,21 +117,19 @@ var storageTests = map[string]storageTest{
 		suite.RunTestStats(ctx, t, s, s.codec, s.prefix, true)
 	},
 
-	"Watch":                              on(suite.RunTestWatch),
-	"WatchFromZero":                      with(suite.RunTestWatchFromZero, (*store).compaction),
-	"WatchFromNonZero":                   on(suite.RunTestWatchFromNonZero),
-	"DeleteTriggerWatch":                 on(suite.RunTestDeleteTriggerWatch),
-	"DelayedWatchDelivery":               on(suite.RunTestDelayedWatchDelivery),
-	"WatchError":                         on(suite.RunTestWatchError),
-	"WatchWithUnsafeDelete":              with(suite.RunTestWatchWithUnsafeDelete, corruptionError),
-	"WatchContextCancel":                 on(suite.RunTestWatchContextCancel),
-	"WatcherTimeout":                     on(suite.RunTestWatcherTimeout),
-	"WatchDeleteEventObjectHaveLatestRV": on(suite.RunTestWatchDeleteEventObjectHaveLatestRV),
-	"WatchInitializationSignal":          on(suite.RunTestWatchInitializationSignal),
-	"ProgressNotify": with(suite.RunOptionalTestProgressNotify,
-		func(s *store) suite.IncreaseRVFunc { return s.write }),
-	"ClusterScopedWatch":   on(suite.RunTestClusterScopedWatch),
-	"NamespaceScopedWatch": on(suite.RunTestNamespaceScopedWatch),
+	"Watch":                     on(suite.RunTestWatch),
+	"WatchFromZero":             with(suite.RunTestWatchFromZero, (*store).compaction),
+	"WatchFromNonZero":          on(suite.RunTestWatchFromNonZero),
+	"DeleteTriggerWatch":        on(suite.RunTestDeleteTriggerWatch),
+	"DelayedWatchDelivery":      on(suite.RunTestDelayedWatchDelivery),
+	"WatchError":                on(suite.RunTestWatchError),
+	"WatchWithUnsafeDelete":     with(suite.RunTestWatchWithUnsafeDelete, corruptionError),
+	"WatchContextCancel":        on(suite.RunTestWatchContextCancel),
+	"WatcherTimeout":            on(suite.RunTestWatcherTimeout),
+	"WatchInitializationSignal": on(suite.RunTestWatchInitializationSignal),
+	"ProgressNotify":            with(suite.RunOptionalTestProgressNotify, (*store).increaseRevision),
+	"ClusterScopedWatch":        on(suite.RunTestClusterScopedWatch),
+	"NamespaceScopedWatch":      on(suite.RunTestNamespaceScopedWatch),
 	"WatchDispatchBookmarkEvents": with(suite.RunTestWatchDispatchBookmarkEvents,
 		func(*store) bool { return false }),
 	"SendInitialEventsBackwardCompatibility": on(suite.RunSendInitialEventsBackwardCompatibility),
@@ -134,6 +137,28 @@ var storageTests = map[string]storageTest{
 	"WatchSemanticInitialEventsExtended":     on(suite.RunWatchSemanticInitialEventsExtended),
 	"WatchListMatchSingle":                   on(suite.RunWatchListMatchSingle),
 	"WatchErrorIsBlockingFurtherEvents":      on(suite.RunWatchErrorIsBlockingFurtherEvents),
+	"WatchMultiKeyTransaction":               with(suite.RunTestWatchMultiKeyTransaction, func(s *store) *clientv3.Client { return s.client }),
+	"WatchWithoutPrevKVReverseError":         with(suite.RunTestWatchWithoutPrevKVReverseError, func(*store) error { return errBadKey }),
+	"WatchWithoutPrevKV": func(ctx context.Context, t *testing.T, s *store) {
+		recorder := suite.NewWatchRecorder(s.client.Watcher)
+		s.client.Watcher = recorder
+		suite.RunTestWatchDeleteEventObjectHaveLatestRV(ctx, t, s, true, true, recorder)
+	},
+	"WatchDeleteEventObjectHaveLatestRV": func(ctx context.Context, t *testing.T, s *store) {
+		suite.RunTestWatchDeleteEventObjectHaveLatestRV(ctx, t, s, true, false, nil)
+	},
+	"WatchResync": func(ctx context.Context, t *testing.T, s *store) {
+		suite.RunTestWatchResync(ctx, t, s, false, false, s.compaction(), nil, nil)
+	},
+}
+
+var errBadKey = errors.New("injected failure to parse a key")
+
+// keyParsers lists the tests whose store derives the name of a deleted object from its key, instead of its previous value.
+var keyParsers = map[string]storage.ReverseKeyFunc{
+	"Watch":                          suite.PodReverseKeyFunc("/pods", true),
+	"WatchWithoutPrevKV":             suite.PodReverseKeyFunc("/pods", true),
+	"WatchWithoutPrevKVReverseError": func(string) (string, string, error) { return "", "", errBadKey },
 }
 
 // TestKubernetesStorageSuite runs each test function against a new member. Kubernetes lists with RangeStream by
@@ -145,7 +170,7 @@ func TestKubernetesStorageSuite(t *testing.T) {
 				gates.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate,
 					features.AllowUnsafeMalformedObjectDeletion, false)
 			}
-			test(t.Context(), t, newStore(t))
+			test(t.Context(), t, newStore(t, keyParsers[name]))
 			assert.True(t, storagefeature.DefaultFeatureSupportChecker.Supports(storage.RangeStream), "fell back to Range")
 		})
 	}
@@ -154,7 +179,7 @@ func TestKubernetesStorageSuite(t *testing.T) {
 	} {
 		t.Run(name+" without RangeStream", func(t *testing.T) {
 			gates.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate, features.EtcdRangeStream, false)
-			storageTests[name](t.Context(), t, newStore(t))
+			storageTests[name](t.Context(), t, newStore(t, keyParsers[name]))
 		})
 	}
 }
@@ -171,7 +196,7 @@ type store struct {
 	lists       *suite.KubernetesRecorder
 }
 
-func newStore(t *testing.T) *store {
+func newStore(t *testing.T, parseKey storage.ReverseKeyFunc) *store {
 	cluster := etcd37.Start(t, 1, "--watch-progress-notify-interval=1s")
 	client, err := etcdkubernetes.New(clientv3.Config{Endpoints: cluster.URLs(), Logger: zap.NewNop()})
 	require.NoError(t, err)
@@ -199,12 +224,14 @@ func newStore(t *testing.T) *store {
 	versioner := storage.APIObjectVersioner{}
 	inner, err := etcd3.New(client, compactor, s.codec,
 		func() runtime.Object { return &example.Pod{} }, func() runtime.Object { return &example.PodList{} },
-		"", "/pods/", pods, &s.transformer, leases, etcd3.NewDefaultDecoder(s.codec, versioner), versioner)
+		parseKey, "", "/pods/", pods, &s.transformer, leases, etcd3.NewDefaultDecoder(s.codec, versioner), versioner)
 	require.NoError(t, err)
 	t.Cleanup(inner.Close)
 	s.Interface = inner
 	return s
 }
+
+func (s *store) UnderlyingStorage() storage.Interface { return s.Interface }
 
 func (s *store) UpdateTransformer(modify suite.TransformerModifier) (revert func()) {
 	s.transformer.set(modify(s.prefix))
@@ -222,6 +249,8 @@ func (s *store) write(ctx context.Context, t *testing.T) int64 {
 	require.NoError(t, err)
 	return response.Header.Revision
 }
+
+func (s *store) increaseRevision() suite.IncreaseRVFunc { return s.write }
 
 func (s *store) keys(ctx context.Context) (keys []string, err error) {
 	response, err := s.client.Get(ctx, "/pods/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
