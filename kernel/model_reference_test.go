@@ -122,7 +122,7 @@ func (m *naive) changeMember(id uint64, change func(*Member)) (Code, string) {
 func (m *naive) walk(path string) (tree.Node, Code, string) {
 	at := ""
 	n := tree.Node{Dir: true}
-	for _, name := range strings.Split(strings.Trim(path, "/"), "/") {
+	for name := range strings.SplitSeq(strings.Trim(path, "/"), "/") {
 		if !n.Dir {
 			return n, 104, at
 		}

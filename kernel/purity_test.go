@@ -156,14 +156,14 @@ func overMap(t types.Type) bool {
 	case *types.Map:
 		return true
 	case *types.Interface: // of a type parameter
-		for i := range u.NumEmbeddeds() {
-			if overMap(u.EmbeddedType(i)) {
+		for embedded := range u.EmbeddedTypes() {
+			if overMap(embedded) {
 				return true
 			}
 		}
 	case *types.Union:
-		for i := range u.Len() {
-			if overMap(u.Term(i).Type()) {
+		for term := range u.Terms() {
+			if overMap(term.Type()) {
 				return true
 			}
 		}

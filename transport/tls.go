@@ -100,8 +100,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // explainRejection returns the reason for a failed handshake. A peer with other settings responds with a plaintext
 // rejection, which explains more than the TLS error does.
 func explainRejection(err error) error {
-	var header tls.RecordHeaderError
-	if errors.As(err, &header) {
+	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return cmp.Or(rejectionOf(header.RecordHeader[:]), err)
 	}
 	return err

@@ -170,9 +170,8 @@ var httpStarts = []string{"GET /", "HEAD ", "POST ", "PUT /", "OPTIO", "DELET", 
 
 // reject reports a failed handshake and sends an error response to a plaintext client or member.
 func (c *tlsConn) reject(cause error) {
-	var header tls.RecordHeaderError
 	var response []byte
-	if errors.As(cause, &header) {
+	if header, ok := errors.AsType[tls.RecordHeaderError](cause); ok {
 		// The peer did not send a TLS record. Its first bytes show which protocol it speaks instead.
 		firstBytes := string(header.RecordHeader[:])
 		switch {

@@ -18,11 +18,9 @@ func TestCompactionKeepsConcurrentAppend(t *testing.T) {
 		last, err := l.LastIndex()
 		require.NoError(t, err)
 		var wg sync.WaitGroup
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			require.NoError(t, l.DeleteRange(1, last))
-		}()
+		})
 		require.NoError(t, l.StoreLogs([]*raft.Log{{Index: index, Term: 1, Data: []byte("x")}}))
 		wg.Wait()
 		var got raft.Log

@@ -194,7 +194,7 @@ func TestLogSizeQueriesUseSizesOnDisk(t *testing.T) {
 	require.Zero(t, l.BytesSince(1000))
 	require.EqualValues(t, 1, l.OldestWithin(total))
 	require.EqualValues(t, 101, l.OldestWithin(1))
-	for i := uint64(0); i < 100; i++ {
+	for i := range uint64(100) {
 		n := l.BytesSince(i)
 		require.Equal(t, i+1, l.OldestWithin(n))
 		require.Equal(t, i+2, l.OldestWithin(n-1))

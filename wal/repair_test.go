@@ -105,7 +105,7 @@ func TestGarbageTailIsTruncated(t *testing.T) {
 // The sectors of a write that was not synced may reach the disk in any order. So a valid record
 // after an invalid one does not prove that the latter had been synced.
 func TestReorderedUnsyncedSectorsAreNotCorruption(t *testing.T) {
-	for bad := 0; bad < 4; bad++ {
+	for bad := range 4 {
 		dir, at := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 		edit(t, segmentFiles(t, dir)[0], func(b []byte) []byte {
 			clear(b[at[bad]:at[bad+1]])

@@ -464,8 +464,7 @@ func isServerError(status int) bool { return status/100 == 5 }
 // withoutURL strips the method and URL from a transport error, because the final message already includes the endpoint
 // and key.
 func withoutURL(err error) error {
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

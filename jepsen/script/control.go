@@ -31,8 +31,7 @@ func (s *state) exits(args []string) error {
 
 // exitCode returns the exit code for the result of running a program. It returns false if err is not an exit status.
 func exitCode(err error) (int, bool) {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode(), true
 	}
 	return 0, err == nil

@@ -93,8 +93,7 @@ func OpenDirectory(name, writer string) (Storage, error) {
 
 // StripPath strips the operation and path from an *fs.PathError.
 func StripPath(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
 	return err

@@ -129,8 +129,7 @@ func rootCause(err error) string {
 		return "no response"
 	}
 	for inner := errors.Unwrap(err); inner != nil; inner = errors.Unwrap(err) {
-		var errno syscall.Errno
-		if errors.As(err, &errno) {
+		if errno, ok := errors.AsType[syscall.Errno](err); ok {
 			return errno.Error()
 		}
 		err = inner

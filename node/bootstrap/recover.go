@@ -214,8 +214,7 @@ func (b *Bootstrap) openArchive(source *recoverySource, r *Request) error {
 }
 
 func recoveryPathProblem(path string, err error) error {
-	var cause *fs.PathError
-	if errors.As(err, &cause) {
+	if cause, ok := errors.AsType[*fs.PathError](err); ok {
 		err = cause.Err
 	}
 	return NewProblem(PathFailed, map[string]any{"path": path, "reason": err.Error()},

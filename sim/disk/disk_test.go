@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"testing"
 
@@ -111,9 +112,7 @@ func TestDirectoryMatchesModel(t *testing.T) {
 			"sync": func(t *rapid.T) {
 				require.Zero(t, root.Sync())
 				durable = map[string]uint64{}
-				for n, ino := range volatile {
-					durable[n] = ino
-				}
+				maps.Copy(durable, volatile)
 			},
 			"": func(t *rapid.T) {
 				sameNames(t, volatile, d.root.dir.entries)

@@ -307,7 +307,7 @@ func TestSummaryIncludesMemberTimeAndKey(t *testing.T) {
 			var b bytes.Buffer
 			require.NoError(t, Summarize(src).WriteText(&b))
 			golden(t, name+".txt", b.String())
-			for _, line := range strings.Split(b.String(), "\n") {
+			for line := range strings.SplitSeq(b.String(), "\n") {
 				assert.LessOrEqual(t, len([]rune(line)), textWidth, line)
 			}
 		})

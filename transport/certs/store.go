@@ -450,8 +450,7 @@ func readFile(name string) ([]byte, error) {
 
 // explainFileError rewrites a file system error as "name: cause; fix", like the other errors of this package.
 func explainFileError(name string, err error) error {
-	var pathErr *os.PathError
-	if errors.As(err, &pathErr) {
+	if pathErr, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Errorf("%s: %w; specify a file that this process can read", name, pathErr.Err)
 	}
 	return err

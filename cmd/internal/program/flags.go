@@ -35,7 +35,7 @@ func Names(name string, names []string, usage string) cli.Flag {
 	return &cli.StringFlag{
 		Name: name, Value: strings.Join(names, ","), Usage: usage, Local: true,
 		Validator: func(text string) error {
-			for _, given := range strings.Split(text, ",") {
+			for given := range strings.SplitSeq(text, ",") {
 				if !slices.Contains(names, given) {
 					return fmt.Errorf("%q is not one of %s", given, strings.Join(names, ", "))
 				}

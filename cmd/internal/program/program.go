@@ -83,8 +83,7 @@ func Execute(ctx context.Context, app *cli.Command, args []string) *PlainError {
 	if err == nil {
 		return nil
 	}
-	var plain *PlainError
-	if errors.As(err, &plain) {
+	if plain, ok := errors.AsType[*PlainError](err); ok {
 		return plain
 	}
 

@@ -98,8 +98,7 @@ func (b *Creator) end(status string, err error) {
 	now := time.Now().UTC()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var rejection *backup.RequestError
-	if errors.As(err, &rejection) {
+	if _, ok := errors.AsType[*backup.RequestError](err); ok {
 		b.progress = b.previous
 		return
 	}

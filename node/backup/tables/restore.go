@@ -258,8 +258,7 @@ func (r *Restorer) checkFiles(
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 			return backup.Reject("%v; nothing was changed; choose another backup", err)
 		}
-		var rejection *backup.RequestError
-		if errors.As(err, &rejection) {
+		if rejection, ok := errors.AsType[*backup.RequestError](err); ok {
 			return rejection // unwrapped, to omit the file name
 		}
 		if err != nil {

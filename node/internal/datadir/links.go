@@ -37,8 +37,7 @@ func checkDir(path string) error {
 	if err == nil {
 		return nil
 	}
-	var cause *fs.PathError
-	if errors.As(err, &cause) {
+	if cause, ok := errors.AsType[*fs.PathError](err); ok {
 		err = cause.Err // do not repeat the path in the message
 	}
 	return &PathError{Path: path, Reason: fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}

@@ -42,13 +42,11 @@ func TestRaftRestartsAfterSnapshotBelowLastIndex(t *testing.T) {
 		stale := c.live[old].currentRaft()
 		var wg sync.WaitGroup
 		for range 32 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				for range 12 {
 					stale.ApplyLog(raft.Log{Data: kernel.AppendBatch(nil, kernel.ClockSession{}, 0, 0, nil)}, 0)
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		staleEnd := stale.LastIndex()

@@ -140,9 +140,7 @@ func TestConcurrentWritesGetDistinctIndexes(t *testing.T) {
 		seen := map[tree.Index]bool{}
 		var wg sync.WaitGroup
 		for w := range 24 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				for i := range 50 {
 					result, err := c.live[w%3].Propose(context.Background(), Unprivileged(),
 						set(fmt.Sprintf("/w%d", w), fmt.Sprint(i)))
@@ -157,7 +155,7 @@ func TestConcurrentWritesGetDistinctIndexes(t *testing.T) {
 					seen[result.Event.Index] = true
 					mu.Unlock()
 				}
-			}()
+			})
 		}
 		wg.Wait()
 		require.Len(t, seen, 1200)

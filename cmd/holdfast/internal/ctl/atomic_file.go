@@ -54,8 +54,7 @@ func (f *atomicFile) discard() {
 
 // stripPath strips the path from an fs.PathError, for callers whose message already includes it.
 func stripPath(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
 	return err

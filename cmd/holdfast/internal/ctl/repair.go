@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -100,9 +101,7 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 		}
 	}
 	counts := map[repair.Action]int{repair.Skip: preview.Skipped.Len(), repair.Unchanged: preview.Unchanged}
-	for action, count := range preview.Counts {
-		counts[action] = count
-	}
+	maps.Copy(counts, preview.Counts)
 	if total := describeCounts(counts); total != "" {
 		fmt.Fprintf(&text, "Total: %s\n", total)
 	}
