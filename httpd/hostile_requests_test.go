@@ -36,6 +36,7 @@ func TestHostileRequestsGetExpectedResponses(t *testing.T) {
 		200: {
 			"length and chunks":      head + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n" + lastChunk,
 			"chunk extension":        chunked + "5;" + data[:1000] + "\r\nvalue\r\n" + lastChunk,
+			"user in the URL":        get("http://user:password@h/v2/keys/k"),
 			"many short headers":     get("/v2/keys/", strings.Repeat("X: v\r\n", 1000)+"X: v"),
 			"unknown parameters":     put(fill("a=b&")),
 			"repeated parameters":    put(fill("dir=0&")),
@@ -54,6 +55,7 @@ func TestHostileRequestsGetExpectedResponses(t *testing.T) {
 			"negative length":        head + "Content-Length: -5\r\n\r\nvalue",
 			"malformed length":       head + "Content-Length: five\r\n\r\nvalue",
 			"two lengths":            head + "Content-Length: 5\r\nContent-Length: 6\r\n\r\nvalue=",
+			"two content types":      head + "Content-Type: text/plain\r\nContent-Length: 5\r\n\r\nvalue",
 			"malformed chunk size":   chunked + "zz\r\nvalue\r\n" + lastChunk,
 			"negative chunk size":    chunked + "-5\r\nvalue\r\n" + lastChunk,
 			"overflowing chunk size": chunked + "ffffffffffffffff\r\nvalue\r\n" + lastChunk,

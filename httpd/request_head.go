@@ -2,13 +2,14 @@ package httpd
 
 import (
 	"bytes"
+	"regexp"
 
 	"github.com/valyala/fasthttp"
 )
 
 // headNormalizer rewrites request headers that net/http (and therefore etcd) accepts but fasthttp rejects. fasthttp
-// requires a CRLF after the headers and a non-empty Host. Manually typed requests use bare LFs, and some health checks
-// send an empty Host.
+// requires a CRLF after the headers, a non-empty Host, and a URL without a user name. Manually typed requests use bare LFs,
+// and some health checks send an empty Host. etcd ignores the user name.
 type headNormalizer struct {
 	inHead bool // the end of the head has not been read
 	lines  int  // non-blank lines read so far
@@ -41,6 +42,12 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 		length := h.length + n
 		bareLF := length == 0 || h.last != '\r'
 		blank := length == 0 || (length == 1 && !bareLF)
+		if atRequestLine := h.lines == 0 && h.length == 0; atRequestLine && !hasPathTarget(p[lineStart:lineEnd]) {
+			if match := userInURL.FindSubmatchIndex(p[lineStart:lineEnd]); match != nil {
+				normalized = append(normalized, p[copied:lineStart+match[2]]...)
+				copied = lineStart + match[3]
+			}
+		}
 		atFirstField := h.lines == 1 && h.length == 0
 		switch {
 		case atFirstField && isEmptyHost(p[lineStart:lineEnd]):
@@ -67,11 +74,19 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 // isNormal is a fast check that a complete request needs no normalization. It matches nearly every request without a
 // body.
 func isNormal(request []byte) bool {
-	if !bytes.HasSuffix(request, []byte("\r\n\r\n")) {
+	if !bytes.HasSuffix(request, []byte("\r\n\r\n")) || !hasPathTarget(request) {
 		return false
 	}
 	first := request[bytes.IndexByte(request, '\n')+1:]
 	return !isEmptyHost(first[:bytes.IndexByte(first, '\n')])
+}
+
+// userInURL matches a request line up to the end of "user:password@" in an absolute URL.
+var userInURL = regexp.MustCompile(`^\S+ [A-Za-z]+://([^/?#\s]*@)`)
+
+// hasPathTarget reports whether the target of a request is a path, and not an absolute URL.
+func hasPathTarget(request []byte) bool {
+	return bytes.HasPrefix(request[bytes.IndexByte(request, ' ')+1:], []byte("/"))
 }
 
 var hostField = []byte("host:")

@@ -58,6 +58,25 @@ func TestRequestHeadersAreNormalizedOnlyIfNeeded(t *testing.T) {
 	}
 }
 
+func TestUserIsRemovedFromAbsoluteURL(t *testing.T) {
+	const rest = " HTTP/1.1\r\nHost: h\r\nX: GET http://u@h\r\n\r\n"
+	for target, want := range map[string]string{
+		"http://u:p@h/a@b": "http://h/a@b",
+		"HTTP://u@v@h":     "HTTP://h",
+		"http://h/a@b":     "",
+		"http://h?a@b":     "",
+		"/http://u@h":      "",
+	} {
+		if want != "" {
+			want = "GET " + want + rest
+		}
+		h := headNormalizer{inHead: true}
+		require.Equal(t, want, string(h.normalize([]byte("GET "+target+rest))), target)
+	}
+	h := headNormalizer{inHead: true}
+	require.Equal(t, "\r\nGET http://h/ HTTP/1.0\r\n\r\n", string(h.normalize([]byte("\nGET http://u@h/ HTTP/1.0\n\n"))))
+}
+
 // Requests that are typed by hand are served, one after the other.
 func TestRequestsWithBareLineFeedsAreAccepted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
