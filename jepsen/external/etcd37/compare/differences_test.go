@@ -19,7 +19,7 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// This file contains all deliberate differences between Holdfast and etcd 3.7.4 that the test allows.
+// This file contains all deliberate differences between Holdfast and etcd 3.7.5 that the test allows.
 
 // walk calls visit for m and every message in it.
 func walk(m proto.Message, visit func(proto.Message)) {
