@@ -58,8 +58,7 @@ func HasFlag(cmd *cli.Command, name string) bool {
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
 // Scan records the command line in app and rewrites it as "COMMAND FLAGS -- OPERANDS", because the library would treat
-// any operand that begins with a dash as a flag. An invalid command line is returned unchanged, for the library to
-// report.
+// any operand that begins with a dash as a flag. An invalid command line is left for the library to report.
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{
 		Command: app,
@@ -72,7 +71,11 @@ func Scan(app *cli.Command, args []string) []string {
 	app.Metadata = map[string]any{lineKey: line}
 	s := &scanner{app: app, line: line, rest: args[1:]}
 	for len(s.rest) > 0 {
-		if valid := s.scanArgument(); !valid {
+		valid := s.scanArgument()
+		if s.unknownCommand { // with --help, the library would ignore the command and succeed
+			return slices.DeleteFunc(slices.Clone(args), isHelpFlag)
+		}
+		if !valid {
 			return args
 		}
 	}
@@ -90,14 +93,20 @@ func Scan(app *cli.Command, args []string) []string {
 	return slices.Concat(args[:1], line.path, s.flags, s.operands)
 }
 
+func isHelpFlag(arg string) bool {
+	match := flagSyntax.FindStringSubmatch(arg)
+	return match != nil && slices.Contains(cli.HelpFlag.Names(), match[1])
+}
+
 // scanner sorts the arguments of a command line into commands, flags and operands.
 type scanner struct {
-	app          *cli.Command
-	line         *Line
-	rest         []string // arguments that have not been scanned yet
-	flags        []string
-	operands     []string
-	guessedValue bool // an unknown flag was interpreted as the VALUE operand
+	app            *cli.Command
+	line           *Line
+	rest           []string // arguments that have not been scanned yet
+	flags          []string
+	operands       []string
+	guessedValue   bool // an unknown flag was interpreted as the VALUE operand
+	unknownCommand bool
 }
 
 // next consumes and returns the next argument.
@@ -131,7 +140,8 @@ func (s *scanner) scanArgument() (valid bool) {
 	looksLikeFlag := flagSyntax.MatchString(arg)
 	if !looksLikeFlag && len(cmd.Commands) > 0 {
 		s.line.Undefined = strings.Join(append(slices.Clone(s.line.path), arg), " ")
-		return false // an unknown subcommand
+		s.unknownCommand = s.line.Undefined != "completion" // the library adds that command later
+		return false
 	}
 	if arg == "--" {
 		s.takeRestAsOperands()
