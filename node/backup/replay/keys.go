@@ -52,6 +52,7 @@ type Keys struct {
 
 // GenerateKey returns a random key, as a line for [ParseKeys] without the newline.
 func GenerateKey() (string, error) {
+	//lint:ignore SA1019 Any release of the age command must be able to decrypt a backup, and post-quantum keys need version 1.3.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", fmt.Errorf("generate a key: %w", err)
