@@ -57,7 +57,10 @@ func (s Suite) Run(t *testing.T) {
 	}
 	bin := BinDir(t, "")
 	program := filepath.Join(bin, "suite.test")
-	output("go", "test", "-c", "-vet=off", "-tags=e2e", "-o", program, testsModule+"/"+s.Package)
+	// The tests expect the server to report their own version, but Holdfast does not follow etcd's patch releases.
+	version, _, _ := strings.Cut(strings.TrimPrefix(output(filepath.Join(bin, "etcd"), "--version"), "etcd Version: "), "\n")
+	setVersion := "-ldflags=-X=go.etcd.io/etcd/api/v3/version.Version=" + version
+	output("go", "test", "-c", "-vet=off", "-tags=e2e", setVersion, "-o", program, testsModule+"/"+s.Package)
 	// The tests read files of etcd's repository through relative paths.
 	files := map[string]string{
 		"tests/fixtures": filepath.Join(output("go", "list", "-m", "-f", "{{.Dir}}", testsModule), "fixtures"),

@@ -75,6 +75,11 @@ var exceptions = []etcd37.Exception{
 		Tests:   "TestConnectionRejectMessage TestEtcdPeerNameAuth TestEtcdListenMetricsURLsWithMissingClientTLSInfo",
 		Timeout: 20 * time.Second,
 	},
+	{
+		Reason: "The test blocks only the connections to one member's peer port. That member stays active, " +
+			"because a link that it has dialed carries messages in both directions.",
+		Tests: "TestPeerStreamReadTimeout",
+	},
 
 	{
 		Reason: "The result depends on whether a removed member, which the test never stops, has exited before the test ends.",
@@ -89,7 +94,7 @@ var exceptions = []etcd37.Exception{
 	},
 	{
 		Reason: "The tests pass whatever the server does.",
-		Tests:  "TestCtlV3CompletionBash TestUtlV3CompletionBash TestGrpcproxyAndListenCipherSuite TestGrpcproxyAndCommonName",
+		Tests:  "TestCtlV3Version TestCtlV3CompletionBash TestUtlV3CompletionBash TestGrpcproxyAndListenCipherSuite TestGrpcproxyAndCommonName",
 		NotRun: true,
 	},
 	{
