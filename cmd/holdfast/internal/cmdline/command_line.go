@@ -72,8 +72,9 @@ func Scan(app *cli.Command, args []string) []string {
 	s := &scanner{app: app, line: line, rest: args[1:]}
 	for len(s.rest) > 0 {
 		valid := s.scanArgument()
-		if s.unknownCommand { // with --help, the library would ignore the command and succeed
-			return slices.DeleteFunc(slices.Clone(args), isHelpFlag)
+		if s.unknownCommand != "" && slices.ContainsFunc(args, isHelpFlag) {
+			// With --help, the library would ignore the command and succeed. Without the other arguments, nothing can run.
+			return slices.Concat(args[:1], line.path, []string{s.unknownCommand})
 		}
 		if !valid {
 			return args
@@ -106,7 +107,7 @@ type scanner struct {
 	flags          []string
 	operands       []string
 	guessedValue   bool // an unknown flag was interpreted as the VALUE operand
-	unknownCommand bool
+	unknownCommand string
 }
 
 // next consumes and returns the next argument.
@@ -140,7 +141,9 @@ func (s *scanner) scanArgument() (valid bool) {
 	looksLikeFlag := flagSyntax.MatchString(arg)
 	if !looksLikeFlag && len(cmd.Commands) > 0 {
 		s.line.Undefined = strings.Join(append(slices.Clone(s.line.path), arg), " ")
-		s.unknownCommand = s.line.Undefined != "completion" // the library adds that command later
+		if s.line.Undefined != "completion" { // the library adds that command later
+			s.unknownCommand = arg
+		}
 		return false
 	}
 	if arg == "--" {
