@@ -81,8 +81,8 @@ func isNormal(request []byte) bool {
 	return !isEmptyHost(first[:bytes.IndexByte(first, '\n')])
 }
 
-// userInURL matches a request line up to the end of "user:password@" in an absolute URL.
-var userInURL = regexp.MustCompile(`^\S+ [A-Za-z]+://([^/?#\s]*@)`)
+// userInURL matches a request line up to the end of "user:password@" in an absolute URL (RFC 3986, section 3.2.1).
+var userInURL = regexp.MustCompile(`^\S+ [A-Za-z]+://([\w.~!$&'()*+,;=:%@-]*@)`)
 
 // hasPathTarget reports whether the target of a request is a path, and not an absolute URL.
 func hasPathTarget(request []byte) bool {

@@ -58,6 +58,7 @@ func TestRequestHeadersAreNormalizedOnlyIfNeeded(t *testing.T) {
 	}
 }
 
+// Like an empty Host, the user is recognized only if its line arrives in one read.
 func TestUserIsRemovedFromAbsoluteURL(t *testing.T) {
 	const rest = " HTTP/1.1\r\nHost: h\r\nX: GET http://u@h\r\n\r\n"
 	for target, want := range map[string]string{
@@ -65,6 +66,7 @@ func TestUserIsRemovedFromAbsoluteURL(t *testing.T) {
 		"HTTP://u@v@h":     "HTTP://h",
 		"http://h/a@b":     "",
 		"http://h?a@b":     "",
+		"http://u\x00@h/":  "",
 		"/http://u@h":      "",
 	} {
 		if want != "" {
