@@ -19,10 +19,12 @@ const (
 	adviceDrill   = "for a drill or staging, see docs/guides/disaster.md"
 )
 
-// errCopy returns the error for a copy of the member that has responded at originalAddr.
+// errCopy returns the error for a copy of the member that has responded at originalAddr. That member may have
+// acknowledged writes since it was copied, so a move normally needs a new copy.
 func (c *Config) errCopy(id uint64, originalAddr string) error {
 	return fmt.Errorf("%s: %w: member %016x was found running at its registered address, %s; %s; "+
-		"to move the member to %s instead, and %s for a drill or staging, stop the other process permanently, run 'rm %s', and start again",
+		"to move the member to %s instead, and %s for a drill or staging, stop the other process permanently, and replace this directory with a new copy; "+
+		"if this directory already has the member's latest data, run 'rm %s' instead of copying",
 		c.DataDir, ErrCopy, id, originalAddr, adviceForCopy, c.peerAddr(), unlessCopy, datadir.CopyMarkerPath(c.DataDir))
 }
 

@@ -118,7 +118,9 @@ func TestMarkedDirectoryCanStillBecomeTheMember(t *testing.T) {
 			p := newPortCluster(c)
 			cfg := c.copyTo(3, "test")
 			marker := datadir.CopyMarkerPath(cfg.DataDir)
-			require.ErrorContains(t, startError(t, cfg), "'rm "+marker+"'")
+			err := startError(t, cfg)
+			require.ErrorContains(t, err, "replace this directory with a new copy")
+			require.ErrorContains(t, err, "latest data, run 'rm "+marker+"'")
 			if port == newPort {
 				require.NoError(t, os.Remove(marker))
 			}
