@@ -66,8 +66,14 @@ func soak(t *testing.T, name string) {
 	cfg.Interval = *soakInterval
 	cfg.Nemeses = strings.Split(*soakNemeses, ",")
 	cfg.Seed = *soakSeed
+	k := &kubernetes{log: t.Output(), compactionInterval: 5 * time.Minute}
+	if name == "holdfast" {
+		// As the guide recommends, Holdfast compacts. Its history then has a steady size, whereas it doubles if a fault
+		// interrupts a compaction by kube-apiserver, which would look like a leak.
+		k.compactionInterval = 0
+	}
 	cfg.Applications = map[string]campaign.Application{
-		"kubernetes": (&kubernetes{log: t.Output()}).start,
+		"kubernetes": k.start,
 		"patroni":    patroniApplication(t.Output()),
 	}
 	result, err := campaign.Run(t.Context(), cfg)
@@ -147,7 +153,10 @@ const (
 // It fails if an acknowledged change is lost, a process exits, or the controllers stop working. A controller manager
 // exits when it loses its leadership.
 type kubernetes struct {
-	log             io.Writer
+	log io.Writer
+	// compactionInterval is how often kube-apiserver compacts the store. Zero means never.
+	compactionInterval time.Duration
+
 	store           *campaign.Store
 	api             *client
 	server, manager *process.Node
@@ -201,13 +210,14 @@ func (k *kubernetes) setUp(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	dir := k.store.Dir
-	if err := k.store.AddUser(ctx, "kubernetes", ""); err != nil { // kube-apiserver compacts, which requires the root role
+	if err := k.store.AddUser(ctx, "kubernetes", ""); err != nil { // compaction requires the root role
 		return err
 	}
 	k.server, k.api, err = newAPIServer(dir, k.store.Namespace, k.store.URLs,
 		"--etcd-cafile="+filepath.Join(dir, "ca.crt"),
 		"--etcd-certfile="+filepath.Join(dir, "kubernetes.crt"),
 		"--etcd-keyfile="+filepath.Join(dir, "kubernetes.key"),
+		"--etcd-compaction-interval="+k.compactionInterval.String(),
 		"--event-ttl=3m") // with the default of an hour, the store would grow during the whole run
 	if err != nil {
 		return err
