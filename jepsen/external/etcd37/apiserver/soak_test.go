@@ -68,8 +68,8 @@ func soak(t *testing.T, name string) {
 	cfg.Seed = *soakSeed
 	k := &kubernetes{log: t.Output(), compactionInterval: 5 * time.Minute}
 	if name == "holdfast" {
-		// As the guide recommends, Holdfast compacts. Its history then has a steady size, whereas it doubles if a fault
-		// interrupts a compaction by kube-apiserver, which would look like a leak.
+		// Let Holdfast compact, as the guide recommends. If kube-apiserver compacts, a fault can interrupt it, and the
+		// longer history looks like a leak.
 		k.compactionInterval = 0
 	}
 	cfg.Applications = map[string]campaign.Application{
