@@ -21,6 +21,8 @@ func LoadSnapshot(r io.Reader) (*State, error) {
 	}
 	l.s.tree = l.tree.Tree
 	l.s.v3 = l.v3.finish()
+	l.s.tree.Repack()
+	l.s.v3.Keys.Repack()
 	l.s.updateOtherSize()
 	return l.s, nil
 }

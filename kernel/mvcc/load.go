@@ -35,6 +35,13 @@ func (s *Store) Load(kv *KeyValue) error {
 	return nil
 }
 
+// Repack lets the garbage collector free the loaded versions once they are compacted; see [sorted.Map]. Call it after
+// loading the keys. It takes O(n).
+func (s *Store) Repack() {
+	s.keys.Repack()
+	s.leased.Repack()
+}
+
 // Change is the saved form of an event. It lacks the new version, which is either current or in a later change, so no
 // version is saved twice.
 type Change struct {

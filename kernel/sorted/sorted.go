@@ -32,6 +32,11 @@ type Map[K cmp.Ordered, V any] interface {
 	Cursor() Cursor[K, V]
 	// Copy returns an independent copy in O(1) time. It counts as a modification of the original.
 	Copy() Map[K, V]
+	// Repack reallocates the map's nodes in O(n) time. Call it after adding many entries in order.
+	//
+	// When a node splits, the array of its left half keeps references to the entries of its right half. Until the left
+	// half is reallocated, the garbage collector cannot free these entries, even if they are replaced or deleted.
+	Repack()
 }
 
 // Cursor is a position in a [Map]. Seek and Next return false if there is no such entry.
@@ -50,6 +55,11 @@ type treeMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 
 func (m treeMap[K, V]) Copy() Map[K, V] { return treeMap[K, V]{Map: m.Map.Copy()} }
 
+func (m treeMap[K, V]) Repack() {
+	m.Map.Copy() // marks all nodes as shared, so that ScanMut copies them
+	m.ScanMut(func(K, V) bool { return true })
+}
+
 func (m treeMap[K, V]) Cursor() Cursor[K, V] { return new(m.Iter()) }
 
 // Set is a set with a custom order. Two items are equal if neither is less than the other. The methods work like those
@@ -63,6 +73,7 @@ type Set[T any] interface {
 	Delete(item T) (T, bool)
 	Ascend(from T, yield func(T) bool)
 	Copy() Set[T]
+	Repack()
 }
 
 // NewSet returns an empty set that is ordered by less.
@@ -73,3 +84,8 @@ func NewSet[T any](less func(a, b T) bool) Set[T] {
 type treeSet[T any] struct{ *btree.BTreeG[T] }
 
 func (s treeSet[T]) Copy() Set[T] { return treeSet[T]{BTreeG: s.BTreeG.Copy()} }
+
+func (s treeSet[T]) Repack() {
+	s.BTreeG.Copy() // marks all nodes as shared, so that ScanMut copies them
+	s.ScanMut(func(T) bool { return true })
+}
