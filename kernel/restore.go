@@ -339,6 +339,7 @@ func (st *staging) replaceStore(s *State, swap *Swap) Result {
 	s.v3.ResetUnixMilli = s.unixMilli
 
 	s.tree = st.nodes.Tree
+	s.repack()
 	s.secrets = st.secrets
 	s.access = s.access.Restore(st.access)
 	s.updateOtherSize()

@@ -21,10 +21,15 @@ func LoadSnapshot(r io.Reader) (*State, error) {
 	}
 	l.s.tree = l.tree.Tree
 	l.s.v3 = l.v3.finish()
-	l.s.tree.Repack()
-	l.s.v3.Keys.Repack()
+	l.s.repack()
 	l.s.updateOtherSize()
 	return l.s, nil
+}
+
+// repack lets the garbage collector free the loaded values once they are replaced. It takes O(n).
+func (s *State) repack() {
+	s.tree.Repack()
+	s.v3.Keys.Repack()
 }
 
 // loader builds a state from snapshot records. It validates their order and every field, because the rest of the

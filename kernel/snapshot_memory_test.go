@@ -68,39 +68,56 @@ func TestInspectSnapshotUsesLittleMemory(t *testing.T) {
 	assert.Less(t, most, base+8<<20, "a block of the largest record, and what a string of it holds")
 }
 
-// TestLoadedValuesAreFreedOnceReplaced: a member that replays its log after loading a snapshot does not keep both versions
-// of each key in memory. Half of the keys stay unchanged, so a copy on write of the other half would not be enough.
+// TestLoadedValuesAreFreedOnceReplaced: a member that replays its log after a snapshot or a restore does not keep both
+// versions of each key in memory. The first half of the keys stays unchanged, so that its pages are never reallocated.
 func TestLoadedValuesAreFreedOnceReplaced(t *testing.T) {
 	const keys, unchanged = 4000, 2000
 	const leaseID = 7
 	path := func(i int) string { return fmt.Sprintf("/k%04d", i) }
-	l := newLeader(t)
-	l.v3(&GrantLease{ID: leaseID, TTL: 60})
-	write := func(from, to int, value string) {
+	write := func(l *leader, from, to int, value string) {
 		for i := from; i < to; i++ {
 			l.must(set(path(i), value))
 			l.v3(put(path(i), value, leaseID))
 		}
 	}
-	write(0, keys, "old")
-	l.s = restored(t, snapshotBytes(t, l.s))
-
-	var nodes []weak.Pointer[tree.Node]
-	var versions []weak.Pointer[mvcc.KeyValue]
-	for i := unchanged; i < keys; i++ {
-		nodes = append(nodes, weak.Make(l.s.tree.Get(path(i))))
-		versions = append(versions, weak.Make(l.s.v3.Keys.Get(path(i))))
+	loaders := map[string]func(t *testing.T, l *leader, snapshot []byte){
+		"snapshot": func(t *testing.T, l *leader, snapshot []byte) { l.s = restored(t, snapshot) },
+		"restore": func(t *testing.T, l *leader, snapshot []byte) {
+			stager := NewStager("r", func(c Command) error {
+				l.must(c)
+				return nil
+			})
+			swap, err := stager.Snapshot(bytes.NewReader(snapshot))
+			require.NoError(t, err)
+			require.NoError(t, stager.Swap(swap))
+			l.open(ClockSession{Term: 2}) // a restore ends the clock session
+		},
 	}
-	write(unchanged, keys, "new")
-	// Both histories free their events in batches, so more writes must follow.
-	write(keys, keys+2*DefaultHistoryEvents, "new")
-	l.v3(&Compact{Revision: l.s.v3.Keys.Revision()})
-	l.batch() // trims the rest of the v3 history
+	for name, load := range loaders {
+		t.Run(name, func(t *testing.T) {
+			l := newLeader(t)
+			l.v3(&GrantLease{ID: leaseID, TTL: 60})
+			write(l, 0, keys, "old")
+			load(t, l, snapshotBytes(t, l.s))
 
-	runtime.GC()
-	assert.Zero(t, countReachable(nodes), "v2 nodes")
-	assert.Zero(t, countReachable(versions), "v3 versions")
-	runtime.KeepAlive(l)
+			var nodes []weak.Pointer[tree.Node]
+			var versions []weak.Pointer[mvcc.KeyValue]
+			for i := unchanged; i < keys; i++ {
+				nodes = append(nodes, weak.Make(l.s.tree.Get(path(i))))
+				versions = append(versions, weak.Make(l.s.v3.Keys.Get(path(i))))
+			}
+			write(l, unchanged, keys, "new")
+			// Both histories free their events in batches, so more writes must follow.
+			write(l, keys, keys+2*DefaultHistoryEvents, "new")
+			l.v3(&Compact{Revision: l.s.v3.Keys.Revision()})
+			l.batch() // trims the rest of the v3 history
+
+			runtime.GC()
+			assert.Zero(t, countReachable(nodes), "v2 nodes")
+			assert.Zero(t, countReachable(versions), "v3 versions")
+			runtime.KeepAlive(l)
+		})
+	}
 }
 
 func countReachable[T any](pointers []weak.Pointer[T]) (n int) {

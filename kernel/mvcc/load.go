@@ -35,9 +35,10 @@ func (s *Store) Load(kv *KeyValue) error {
 	return nil
 }
 
-// Repack lets the garbage collector free the loaded versions once they are compacted; see [sorted.Map]. Call it after
-// loading the keys. It takes O(n).
+// Repack lets the garbage collector free the loaded versions once they are compacted; see [sorted.Map.Repack].
+// It takes O(n).
 func (s *Store) Repack() {
+	s.view = nil
 	s.keys.Repack()
 	s.leased.Repack()
 }

@@ -32,10 +32,10 @@ type Map[K cmp.Ordered, V any] interface {
 	Cursor() Cursor[K, V]
 	// Copy returns an independent copy in O(1) time. It counts as a modification of the original.
 	Copy() Map[K, V]
-	// Repack reallocates the map's nodes in O(n) time. Call it after adding many entries in order.
+	// Repack reallocates the map's pages in O(n) time. Call it after loading many entries.
 	//
-	// When a node splits, the array of its left half keeps references to the entries of its right half. Until the left
-	// half is reallocated, the garbage collector cannot free these entries, even if they are replaced or deleted.
+	// When a page splits, both halves share its array. After the right half has moved to another array, the left half
+	// keeps that half's old entries in memory, until it is reallocated too. Adding keys in order does this to every entry.
 	Repack()
 }
 
@@ -56,7 +56,7 @@ type treeMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 func (m treeMap[K, V]) Copy() Map[K, V] { return treeMap[K, V]{Map: m.Map.Copy()} }
 
 func (m treeMap[K, V]) Repack() {
-	m.Map.Copy() // marks all nodes as shared, so that ScanMut copies them
+	m.Map.Copy() // marks all pages as shared, so that ScanMut copies them
 	m.ScanMut(func(K, V) bool { return true })
 }
 
@@ -86,6 +86,6 @@ type treeSet[T any] struct{ *btree.BTreeG[T] }
 func (s treeSet[T]) Copy() Set[T] { return treeSet[T]{BTreeG: s.BTreeG.Copy()} }
 
 func (s treeSet[T]) Repack() {
-	s.BTreeG.Copy() // marks all nodes as shared, so that ScanMut copies them
+	s.BTreeG.Copy() // marks all pages as shared, so that ScanMut copies them
 	s.ScanMut(func(T) bool { return true })
 }

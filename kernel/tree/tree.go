@@ -31,7 +31,8 @@ func (t *Tree) Copy() Tree {
 // Deadlines must not be called on it.
 func (t *Tree) View() Tree { return Tree{nodes: t.nodes.Copy(), size: t.size} }
 
-// Repack lets the garbage collector free the loaded nodes once they are replaced; see [sorted.Map]. It takes O(n).
+// Repack lets the garbage collector free the loaded nodes once they are replaced; see [sorted.Map.Repack].
+// It takes O(n).
 func (t *Tree) Repack() { t.nodes.Repack() }
 
 // Len returns the number of nodes, without the root.
