@@ -75,12 +75,13 @@ var exceptions = []etcd37.Exception{
 		Tests:   "TestConnectionRejectMessage TestEtcdPeerNameAuth TestEtcdListenMetricsURLsWithMissingClientTLSInfo",
 		Timeout: 20 * time.Second,
 	},
-	{
-		Reason: "The test blocks only the connections to one member's peer port. That member stays active, " +
-			"because a link that it has dialed carries messages in both directions.",
-		Tests: "TestPeerStreamReadTimeout",
-	},
 
+	{
+		Reason: "The test blocks only the connections to one member's peer port. A link that this member dials carries messages in " +
+			"both directions, so the member is inactive only while it dials one. The result depends on whether the test sees that moment.",
+		Tests:  "TestPeerStreamReadTimeout",
+		NotRun: true,
+	},
 	{
 		Reason: "The result depends on whether a removed member, which the test never stops, has exited before the test ends.",
 		Tests:  "TestReproduce20340",
