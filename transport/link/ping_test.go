@@ -80,6 +80,7 @@ func TestStalledLinkResumesWhileDialsFail(t *testing.T) {
 		call := start(t, p.ab, bulkKind, nil)
 		sleep((stallTicks + 1) * tick)
 		require.ErrorIs(t, p.a.Problem(addrB), ErrStalled)
+		require.False(t, p.a.MemberStats("b").Connected)
 
 		p.a.noDials.Store(true)
 		p.b.noDials.Store(true)
@@ -97,6 +98,7 @@ func TestStalledLinkResumesWhileDialsFail(t *testing.T) {
 		require.Same(t, p.ab, p.a.Established(addrB))
 		require.Same(t, p.ba, p.b.Established(addrA))
 		require.NoError(t, p.a.Problem(addrB))
+		require.True(t, p.a.MemberStats("b").Connected)
 	})
 }
 

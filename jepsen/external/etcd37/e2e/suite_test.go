@@ -78,7 +78,8 @@ var exceptions = []etcd37.Exception{
 
 	{
 		Reason: "The test blocks only the connections to one member's peer port. A link that this member dials carries messages in " +
-			"both directions, so the member is inactive only while it dials one. The result depends on whether the test sees that moment.",
+			"both directions, so the member is inactive only until it has replaced a blocked link. " +
+			"The result depends on whether the test polls at that moment.",
 		Tests:  "TestPeerStreamReadTimeout",
 		NotRun: true,
 	},
