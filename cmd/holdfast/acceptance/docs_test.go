@@ -90,6 +90,7 @@ func TestDocExampleRunnerDetectsBrokenExamples(t *testing.T) {
 	assert.NoError(t, run("<!-- test: file d/f -->\n~~~yaml\na b c\n~~~\n~~~sh\ncat d/f\n~~~\n~~~text\na ... c\n~~~\n"))
 	assert.ErrorContains(t, run("~~~sh\ntrue\n~~~\n~~~sh\nfalse\ntrue\n~~~\n"), "a.md:4")
 	assert.ErrorContains(t, run("~~~sh\necho a; echo b\n~~~\n~~~text\na\n~~~\n"), "a.md:4: the output differs")
+	assert.ErrorContains(t, run("~~~sh\nfalse &&\n  true\n~~~\n"), "exited early")
 	assert.ErrorContains(t, run("~~~sh\nexit 0\n~~~\n"), "exited early")
 	assert.ErrorContains(t, run("<!-- test: skip -->\n~~~sh\nfalse\n~~~\n"), "invalid marker")
 	assert.ErrorContains(t, run("~~~bash\nfalse\n~~~\n"), "no sh blocks")
@@ -132,7 +133,8 @@ func (p docPage) run(t *testing.T, binDir, markdown string) error {
 			return fmt.Errorf("%s: invalid marker %q", position, marker)
 		case language == "sh":
 			lastFile = filepath.Join(outDir, strconv.Itoa(match[0]))
-			script += fmt.Sprintf("echo '--- %s' >&2\n{\n%s} >'%s'\n", position, body, lastFile)
+			// sh -e ignores a failure before "&&".
+			script += fmt.Sprintf("echo '--- %s' >&2\n{\n%s} >'%s'\ntest $? = 0\n", position, body, lastFile)
 		case language == "text":
 			outputs = append(outputs, output{position: position, file: lastFile, want: body})
 		}
