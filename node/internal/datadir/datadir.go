@@ -135,11 +135,14 @@ func (d *Dir) Lock() error {
 
 // lockDisk locks the parent of the target of member/, if that is a link. On failure, it releases all locks.
 func (d *Dir) lockDisk() error {
-	parent := filepath.Dir(RaftPath(d.path))
+	target, err := readLink(MemberPath(d.path))
+	if err != nil {
+		return errors.Join(errUnreadableLink(err), d.Close())
+	}
+	parent := filepath.Dir(target)
 	if isSameDir(parent, d.path) {
 		return nil
 	}
-	var err error
 	if d.disk, err = lock(parent); err != nil {
 		return errors.Join(err, d.Close())
 	}

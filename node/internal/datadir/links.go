@@ -150,7 +150,7 @@ func (d *Dir) moveMemberDir(persistent string) error {
 // link replaces the named subdirectory with a link to target. member/ must be empty.
 func (d *Dir) link(name, target string) error {
 	link := filepath.Join(d.path, name)
-	if linkTarget(link) == target {
+	if current, err := readLink(link); err == nil && current == target { // an unreadable link is replaced
 		return nil
 	}
 	remove := os.Remove
@@ -196,33 +196,73 @@ func writeLink(path, target string) error {
 	return durable.ReplaceFile(path, []byte(linkPrefix+target+"\n"))
 }
 
-// linkTarget returns the target of a link, or path itself if it is not a link. For a file that is not a readable link,
-// it returns a path below that file, on which every operation fails.
-func linkTarget(path string) string {
-	if target, err := os.Readlink(path); err == nil {
-		if filepath.IsAbs(target) {
-			return filepath.Clean(target)
+// readLink returns the target of a link, or path itself if it is missing or is not a link. With an error, it returns a
+// path that cannot be mistaken for an empty directory; see [linkTarget].
+func readLink(path string) (string, error) {
+	info, err := os.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return path, nil
+	case err != nil:
+		// Unless it is a link's file, path leads to the right directory, and operations on it report their own errors.
+		if target, readErr := readLinkFile(path); readErr == nil {
+			return target, nil
 		}
-		if parent, err := filepath.EvalSymlinks(filepath.Dir(path)); err == nil {
-			return filepath.Join(parent, target)
-		}
+		return path, err
+	case info.Mode().IsRegular():
+		return readLinkFile(path)
+	case info.Mode()&fs.ModeSymlink == 0:
+		return path, nil
 	}
-	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
-		return path
+
+	target, err := os.Readlink(path)
+	if err != nil {
+		return path, err
 	}
-	content, err := os.ReadFile(path)
-	target, isLink := strings.CutPrefix(string(content), linkPrefix)
-	if err != nil || !isLink || !filepath.IsAbs(target) {
-		return filepath.Join(path, "unreadable-link")
+	if filepath.IsAbs(target) {
+		return filepath.Clean(target), nil
 	}
-	return filepath.Clean(strings.TrimSuffix(target, "\n"))
+	parent, err := filepath.EvalSymlinks(filepath.Dir(path))
+	if err != nil {
+		return path, err
+	}
+	return filepath.Join(parent, target), nil
 }
 
-// checkMemberLink returns an error if member/ is a dangling link, which would make the server look new.
+// readLinkFile is readLink for a regular file.
+func readLinkFile(path string) (string, error) {
+	content, err := os.ReadFile(path)
+	target, isLink := strings.CutPrefix(string(content), linkPrefix)
+	if err == nil && isLink && filepath.IsAbs(target) {
+		return filepath.Clean(strings.TrimSuffix(target, "\n")), nil
+	}
+	cause := errors.New("the file is not a valid link")
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		cause = failed.Err
+	}
+	return filepath.Join(path, "unreadable link ("+cause.Error()+")"), &fs.PathError{Op: "read link", Path: path, Err: cause}
+}
+
+// errUnreadableLink adds advice to an error from readLink.
+func errUnreadableLink(err error) error {
+	return fmt.Errorf("data directory: %w; check the disk, and that this user can read the path, or restore it from a copy", err)
+}
+
+// linkTarget is readLink for callers that only build a path. If a link's file is unreadable, the result is below that
+// file and includes the cause, so every operation on it fails with an error that shows the cause.
+func linkTarget(path string) string {
+	target, _ := readLink(path)
+	return target
+}
+
+// checkMemberLink returns an error if member/ is an unreadable or dangling link, which would make the server look new.
 func checkMemberLink(dir string) error {
 	link := MemberPath(dir)
-	target := linkTarget(link)
-	_, err := os.Stat(target)
+	target, err := readLink(link)
+	if err != nil {
+		return errUnreadableLink(err)
+	}
+	_, err = os.Stat(target)
 	dangling := target != link && err != nil
 	if dangling && !wasSetAside(dir, target) {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory; to start without its data, replace the link with an empty directory",
@@ -233,9 +273,15 @@ func checkMemberLink(dir string) error {
 
 // createSubdirs creates member/ and the directory for temporary files, or the targets of their links.
 func (d *Dir) createSubdirs() error {
-	d.temp = d.TempPath()
-	for _, path := range []string{RaftPath(d.path), d.temp} {
-		err := durable.MkdirAll(path)
+	for _, name := range []string{memberDir, tmpDir} {
+		path, err := readLink(filepath.Join(d.path, name))
+		if err != nil {
+			return errUnreadableLink(err)
+		}
+		if name == tmpDir {
+			d.temp = path
+		}
+		err = durable.MkdirAll(path)
 		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("data directory: %w; create the directory and make this user its owner", err)
 		}
