@@ -21,6 +21,9 @@ const (
 	maxKeys = 8
 	// maxKeyFileBytes is large enough for maxKeys lines.
 	maxKeyFileBytes = 1 << 10
+	// retiredSuffix follows the key file's name in the name of the file that keeps the keys of older backups. Only
+	// operators use its keys.
+	retiredSuffix = ".retired"
 )
 
 // KeyFile returns the default key file path for a data directory.
@@ -88,11 +91,30 @@ func (list keys) replace(path string) error {
 	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	var text []byte
+	return durable.ReplaceFile(path, list.text())
+}
+
+// retire durably adds the keys to the file of retired keys, which is next to the target of the key file at path.
+func (list keys) retire(path string) error {
+	target, err := durable.ResolveLinks(path)
+	if err != nil {
+		return fmt.Errorf("key file: %w", err)
+	}
+	earlier, err := os.ReadFile(target + retiredSuffix)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = durable.ReplaceFile(target+retiredSuffix, append(list.text(), earlier...))
+	}
+	if err != nil {
+		return fmt.Errorf("save the old key: %w; make the file and its directory writable by this user, and run the command again", err)
+	}
+	return nil
+}
+
+func (list keys) text() (text []byte) {
 	for _, k := range list {
 		text = append(base64.StdEncoding.AppendEncode(text, k.raw), '\n')
 	}
-	return durable.ReplaceFile(path, text)
+	return text
 }
 
 func (list keys) find(id keyID) (*key, bool) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -91,5 +92,38 @@ func TestKeyRotationFollowsSymlinkedKeyFile(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, real, link)
 		k.gives(t, "s", "value")
+	})
+}
+
+// The secrets in a backup need the key of their time, so no rotation may destroy a key.
+func TestKeyRotationKeepsOldKeys(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		k := StartCluster(t, 1)[0]
+		k.set(t, "s", "value")
+		inBackup := k.replica.Load().Applied().Secrets[0]
+		retired := k.file + retiredSuffix
+
+		require.NoError(t, os.Mkdir(retired, 0o700))
+		_, err := k.Rotate(background, replica.Unprivileged())
+		require.ErrorContains(t, err, "save the old key")
+		k.gives(t, "s", "value")
+		require.NoError(t, os.Remove(retired))
+
+		for range maxKeys + 1 { // the size of the key file does not limit the rotations
+			_, err = k.Rotate(background, replica.Unprivileged())
+			require.NoError(t, err)
+		}
+		info, err := os.Stat(retired)
+		require.NoError(t, err)
+		assert.Equal(t, os.FileMode(0o600), info.Mode())
+		text, err := os.ReadFile(retired)
+		require.NoError(t, err)
+		lines := strings.Fields(string(text))
+		require.NoError(t, os.WriteFile(k.file, []byte(lines[len(lines)-1]), 0o600))
+		oldest, err := readKeys(k.file)
+		require.NoError(t, err)
+		value, err := k.decrypt(inBackup, oldest)
+		require.NoError(t, err)
+		assert.Equal(t, "value", value)
 	})
 }

@@ -80,7 +80,8 @@ func (k *Keystore) Delete(ctx context.Context, caller replica.Caller, name strin
 }
 
 // Rotate generates a new key, re-encrypts all secrets, and returns the count. The old key stays in the key file
-// until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
+// until no secret uses it, and then moves to the file of retired keys. If Rotate is interrupted, all secrets remain
+// readable and it is safe to retry.
 func (k *Keystore) Rotate(ctx context.Context, caller replica.Caller) (int, error) {
 	pending, err := k.lockForChange(ctx, caller, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
@@ -106,7 +107,7 @@ func (k *Keystore) Rotate(ctx context.Context, caller replica.Caller) (int, erro
 	return len(pending.view.Secrets), nil
 }
 
-// encryptAll encrypts all secrets with the first key, and then removes the others from the key file.
+// encryptAll encrypts all secrets with the first key, and then retires the others.
 func (k *Keystore) encryptAll(ctx context.Context, pending *change) error {
 	for _, secret := range pending.view.Secrets {
 		value, err := k.decrypt(secret, pending.keys)
@@ -132,6 +133,9 @@ func (k *Keystore) encryptAll(ctx context.Context, pending *change) error {
 		if head, err := headerOf(secret); err != nil || head.key != pending.keys[0].id {
 			return reject(Unavailable, "secret %s was modified concurrently; run the command again", secret.Name)
 		}
+	}
+	if err := pending.keys[1:].retire(k.file); err != nil {
+		return reject(Unavailable, "secrets: %v", err)
 	}
 	pending.view = latest
 	pending.keys = pending.keys[:1]
