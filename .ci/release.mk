@@ -22,8 +22,8 @@ packages: alerts dist ## build and check the packages, including the alerting ru
 	.ci/package/check '$(VERSION)'
 	.ci/package/emulate
 
-# PREVIOUS is the latest release before this commit. Until there is one, it is a commit with the formats of 0.1.0.
-PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo fe6893b1)
+# PREVIOUS is the latest release before this commit. Until one is tagged, it is the commit of 0.1.0.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || echo ca31158c)
 
 upgrade: ## test a rolling upgrade from the commit PREVIOUS, and a rollback, under load (about 5 minutes)
 	@echo 'upgrading from $(PREVIOUS); this needs a clone with the full history and the tags'
