@@ -91,8 +91,14 @@ test: ## run go test ./..., the fast tests that need only Go (about 5 minutes th
 
 check: test lint race sim integration ## run all checks required for a change (about 20 minutes)
 
-lint: ## run gofmt, vet, staticcheck and the repository rules
-	@unformatted=$$(gofmt -l *.go */); \
+# The console's packages include the linter and the type checker for all JavaScript.
+NPM_PACKAGES = httpd/console/web/node_modules/.package-lock.json
+
+$(NPM_PACKAGES): httpd/console/web/package-lock.json
+	cd httpd/console/web && npm ci --ignore-scripts --no-audit --no-fund
+
+lint: $(NPM_PACKAGES) ## run the linters and the repository rules (needs npm and shellcheck)
+	@unformatted=$$(gofmt -l *.go */ .ci); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	GOGC=400 $(GO) vet -tags $(TAGS),nightly,lint,patroni ./...
 	GOGC=400 $(GO) tool -modfile=.ci/tools/go.mod staticcheck -tags $(TAGS),nightly,lint,patroni ./...

@@ -47,6 +47,9 @@ func TestRepositoryPassesLint(t *testing.T) {
 			if strings.HasSuffix(name, ".go") {
 				assert.Empty(t, checkSource(name, content))
 			}
+			if strings.HasSuffix(name, ".md") {
+				assert.Empty(t, checkProcedures(name, content))
+			}
 		}
 	})
 }
