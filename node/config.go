@@ -39,7 +39,7 @@ type Config struct {
 	BcryptCost int
 	// InitialRootPassword, if not empty, is root's password in a new cluster, of at most [auth.MaxPasswordBytes]. If all initial
 	// members have it, authentication is enabled before any of them serves a client. It never changes an existing or restored
-	// cluster. It is also the default of Config.JoinCredential.
+	// cluster. It is also the default of Config.JoinCredential, but only on encrypted peer connections.
 	InitialRootPassword string
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int

@@ -123,8 +123,10 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		if cfg.InitialRootHash, err = n.passwords.Hash(password, fair.Client{}); err != nil {
 			return fmt.Errorf("initial root password: %w", err)
 		}
-		basic := "Basic " + base64.StdEncoding.EncodeToString([]byte(access.RootName+":"+password))
-		cfg.JoinCredential.Authorization = cmp.Or(cfg.JoinCredential.Authorization, basic)
+		if cfg.JoinCredential.Authorization == "" { // the operator did not ask to send the password, so never expose it
+			basic := "Basic " + base64.StdEncoding.EncodeToString([]byte(access.RootName+":"+password))
+			cfg.JoinCredential = Credential{Authorization: basic, NeedsTLS: true}
+		}
 	}
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) || errors.Is(err, ErrSuperseded) { // shut down gracefully

@@ -134,7 +134,8 @@ func (f *formation) drawWrongFlags(m *machine) {
 	}
 	switch requiresAuth := w.watchAuthentication(); {
 	case requiresAuth() && w.plan.HasInitialPassword():
-		m.wrong.settings = note.Overrides{"InitialRootPassword": oneOf(r, "", "stale")}
+		// Even the right password does not admit the server, which must not send it without TLS.
+		m.wrong.settings = note.Overrides{"InitialRootPassword": oneOf(r, "", jepsen.Root), "JoinCredential": node.Credential{}}
 		m.wrong.excludes = requiresAuth
 	case requiresAuth():
 		user := oneOf(r, jepsen.WrongPasswordUser, jepsen.UnknownUser, jepsen.Worker)

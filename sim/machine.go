@@ -122,7 +122,8 @@ func (m *machine) environment() (env []string) {
 	}
 	if member && p.HasInitialPassword() {
 		overrides["InitialRootPassword"] = jepsen.Root
-	} else if m.node != nil {
+	}
+	if m.node != nil { // the simulated peers have no TLS, so a server does not join with its initial password
 		overrides["JoinCredential"] = node.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
 	}
 	if m.hasWrongFlags() {

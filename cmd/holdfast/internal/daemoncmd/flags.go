@@ -65,7 +65,7 @@ func flags() []cli.Flag {
 			b.text("join-credential-file", "",
 				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			b.text("initial-root-password-file", "",
-				"`FILE` containing root's password; a new cluster starts with authentication enabled, and a new server joins with this password"),
+				"`FILE` containing root's password; a new cluster starts with authentication enabled, and a new server joins with this password if it has peer TLS or --encrypt"),
 			b.boolean("client", "run as a client agent, which stores no data and proxies requests to the members"),
 			b.text("datacenter", node.DefaultDatacenter,
 				"cluster `NAME`; a node only joins nodes that use the same name"),

@@ -74,7 +74,7 @@ func nodeConfig(o *Options, env environment) node.Config {
 			DeadServerAfter: o.DeadServerAfter,
 			Join:            o.Join,
 			RetryJoin:       o.RetryJoin,
-			JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
+			JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.dialsPeersWithTLS()},
 			LookupHost:      net.DefaultResolver.LookupHost,
 			StartGossip:     gossipStarter(o),
 			ReadEtcdRestore: etcdRestoreReader(o.EtcdWALDir, env.log),

@@ -60,6 +60,11 @@ func (o *Options) requiresPeerKey() bool {
 	return len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
 }
 
+// dialsPeersWithTLS reports whether the node tries to encrypt its outgoing peer connections.
+func (o *Options) dialsPeersWithTLS() bool {
+	return o.PeerTLSUse != "" || len(o.Encrypt) > 0 && o.Encrypt[0] != nil
+}
+
 // peerPortIsOpen reports whether the peer port accepts nodes that present neither a certificate nor a key.
 func (o *Options) peerPortIsOpen() bool {
 	verifiesCertificates := o.PeerTLSUse == peerTLSRequire && !o.PeerTLS.SelfSigned
