@@ -80,7 +80,7 @@ func connectThroughMux(t *testing.T, listener, dialer Network) (dialed, accepted
 }
 
 // Both ends notice changed files without a new handshake, whichever layers the connection has.
-func TestRecheckAppliesChangedFiles(t *testing.T) {
+func TestChangedFilesApplyToOpenConnections(t *testing.T) {
 	revoke := func(names ...string) func(*testing.T, testCA) {
 		return func(t *testing.T, ca testCA) {
 			for _, name := range names {
@@ -96,7 +96,7 @@ func TestRecheckAppliesChangedFiles(t *testing.T) {
 	// renew returns a change that waits until all certificates have expired, and then renews some.
 	renew := func(names ...string) func(*testing.T, testCA) {
 		return func(t *testing.T, ca testCA) {
-			time.Sleep(48 * time.Hour)
+			time.Sleep(2*time.Hour + time.Minute)
 			for _, name := range names {
 				_, err := ca.Renew(ca.path("ca.crl"), ca.path(name), time.Hour)
 				require.NoError(t, err)
@@ -104,6 +104,22 @@ func TestRecheckAppliesChangedFiles(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
+	}
+	// truncate returns a change that revokes both ends, and leaves a file half written.
+	truncate := func(name string) func(*testing.T, testCA) {
+		return func(t *testing.T, ca testCA) {
+			revoke("n1.crt", "n2.crt")(t, ca)
+			info, err := os.Stat(ca.path(name))
+			require.NoError(t, err)
+			require.NoError(t, os.Truncate(ca.path(name), info.Size()/2))
+		}
+	}
+	addCA := func(t *testing.T, ca testCA) {
+		own, err := os.ReadFile(ca.path("ca.crt"))
+		require.NoError(t, err)
+		other, err := os.ReadFile(newTestCA(t, certs.AuthorityLife).path("ca.crt"))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(ca.path("ca.crt"), append(other, own...), 0o600))
 	}
 	for _, row := range []struct {
 		name                 string
@@ -115,6 +131,10 @@ func TestRecheckAppliesChangedFiles(t *testing.T) {
 		{name: "the listener is revoked", change: revoke("n1.crt"), atDialer: "revoked"},
 		{name: "the dialer is revoked", change: revoke("n2.crt"), atListener: "revoked"},
 		{name: "the CA is replaced", change: replaceCA, atDialer: "unknown authority", atListener: "unknown authority"},
+		{name: "a CA is added", change: addCA},
+		{name: "the CRL is half written", change: truncate("ca.crl")},
+		{name: "the CA file is half written", change: truncate("ca.crt"), atDialer: "revoked", atListener: "revoked"},
+		{name: "the listener's key is half written", change: truncate("n1.key"), atDialer: "revoked", atListener: "revoked"},
 		{name: "everything expires", change: renew()},
 		{name: "everything is renewed after expiry", change: renew("ca.crt", "n1.crt", "n2.crt")},
 		{name: "TLS is only preferred", change: revoke("n1.crt", "n2.crt"), prefer: true},
@@ -132,35 +152,59 @@ func TestRecheckAppliesChangedFiles(t *testing.T) {
 						return withKeys(withCertificate(t, m.Host(host), o), key)
 					}
 					dialed, accepted := connectThroughMux(t, network("n1"), network("n2"))
-					requireRecheck(t, dialed, "")
-					requireRecheck(t, accepted, "")
+					time.Sleep(2 * recheckInterval)
+					requireOpen(t, dialed, accepted)
 					row.change(t, ca)
-					time.Sleep(time.Second)
-					requireRecheck(t, dialed, row.atDialer)
-					requireRecheck(t, accepted, row.atListener)
+					time.Sleep(2 * recheckInterval)
+					synctest.Wait()
+					if row.atDialer == "" && row.atListener == "" {
+						requireOpen(t, dialed, accepted)
+					}
+					for c, cause := range map[net.Conn]string{dialed: row.atDialer, accepted: row.atListener} {
+						if cause != "" {
+							_, err := c.Write([]byte{1})
+							require.ErrorContains(t, err, cause)
+							require.ErrorIs(t, err, net.ErrClosed)
+						}
+					}
 				})
 			})
 		}
 	}
 }
 
-func requireRecheck(t *testing.T, c net.Conn, wantErr string) {
+// requireOpen sends a byte from one end of a connection to the other.
+func requireOpen(t *testing.T, from, to net.Conn) {
 	t.Helper()
-	c = struct{ net.Conn }{Conn: c} // the daemon wraps connections to count them
-	for range 2 {                   // the second result is cached
-		if wantErr == "" {
-			require.NoError(t, Recheck(c))
-		} else {
-			require.ErrorContains(t, Recheck(c), wantErr)
-		}
-	}
+	_, err := from.Write([]byte{1})
+	require.NoError(t, err)
+	_, err = to.Read(make([]byte, 1))
+	require.NoError(t, err)
 }
 
-func TestRecheckAcceptsConnectionsWithoutCertificates(t *testing.T) {
-	for _, key := range [][]byte{nil, keyA} {
+func TestWatchdogForgetsClosedConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := newTestCA(t, 2*time.Hour)
 		m := transporttest.NewMemory()
-		dialed, accepted := connectThroughMux(t, withKeys(m.Host("n1"), key), withKeys(m.Host("n2"), key))
-		require.NoError(t, Recheck(dialed))
-		require.NoError(t, Recheck(accepted))
-	}
+		listener := withCertificate(t, m.Host("n1"), ca.issue(t, certs.Member, "n1"))
+		dialer := withKeys(withCertificate(t, m.Host("n2"), ca.issue(t, certs.Member, "n2")), nil)
+		w := listener.(*tlsNetwork).cfg.watchdog
+		watched := func() (conns int, scheduled bool) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return len(w.rechecks), w.scheduled
+		}
+		for range 2 { // the sweeps start again
+			_, accepted := connectThroughMux(t, withKeys(listener, nil), dialer)
+			conns, scheduled := watched()
+			require.Equal(t, 1, conns)
+			require.True(t, scheduled)
+
+			require.NoError(t, accepted.Close())
+			time.Sleep(2 * recheckInterval)
+			conns, scheduled = watched()
+			require.Zero(t, conns)
+			require.False(t, scheduled)
+		}
+	})
 }

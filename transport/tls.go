@@ -21,9 +21,11 @@ type TLSConfig struct {
 	Server func() *tls.Config
 	// Client returns the configuration for outbound connections. If it is nil, Dial fails.
 	Client func() *tls.Config
-	// Monitor, if not nil, is called with the peer's certificates after each handshake in which the peer presented any.
-	// [Recheck] calls the function that it returns. See certs.Store.Monitor.
+	// Monitor, if not nil, is called with the peer's certificates after each handshake that has verified them. Unless it
+	// returns nil, its result is called every second, and an error closes the connection. See certs.Store.Monitor.
 	Monitor func(chain []*x509.Certificate) (recheck func() error)
+	// OnRevoke, if not nil, is called when Monitor has closed a connection.
+	OnRevoke func(peer net.Addr, cause error)
 	// PeerPort enables detection of agent certificates; see [IsAgent].
 	PeerPort bool
 	// Optional accepts plaintext connections, and makes Dial fall back to plaintext if the TLS handshake fails. It
@@ -34,13 +36,20 @@ type TLSConfig struct {
 	// OnReject, if not nil, is called when the handshake of an accepted connection fails, unless the connection was
 	// simply closed.
 	OnReject func(peer net.Addr, cause error)
+
+	watchdog *watchdog // set by TLS if there is a Monitor
 }
 
 // TLS returns a [Network] that wraps the connections of nw in TLS.
 //
 // Dial returns after the handshake. An accepted connection performs its handshake during the first Read, so that a
 // stalled client does not block others. Write fails until then.
-func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{base: nw, cfg: cfg} }
+func TLS(nw Network, cfg TLSConfig) Network {
+	if cfg.Monitor != nil {
+		cfg.watchdog = &watchdog{onRevoke: cfg.OnRevoke, rechecks: map[*tlsConn]func() error{}}
+	}
+	return &tlsNetwork{base: nw, cfg: cfg}
+}
 
 // WithServerName returns a copy of ctx that makes a [TLS] network verify the server's certificate against name instead
 // of the dialed host. Use it when dialing an IP address that was resolved from name.

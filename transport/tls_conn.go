@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -32,9 +31,10 @@ type tlsConn struct {
 	raw     *peekingConn
 	cfg     *TLSConfig
 	state   atomic.Int32
-	name    string       // the user name in the peer's certificate
-	agent   bool         // the peer has an agent certificate
-	recheck func() error // from TLSConfig.Monitor; may be nil
+	name    string // the user name in the peer's certificate
+	agent   bool   // the peer has an agent certificate
+	closed  atomic.Bool
+	revoked atomic.Pointer[error] // why the watchdog has closed the connection, or nil
 }
 
 // The states of a tlsConn.
@@ -68,31 +68,14 @@ func IsTLS(c net.Conn) bool {
 	return ok && t.state.Load() == tlsEstablished
 }
 
-// Recheck returns an error if the peer's certificate is no longer acceptable, for example because it has been revoked
-// or its CA is no longer trusted. It ignores expiry, and returns nil if the peer has no certificate. It is cheap enough
-// to call periodically on every long-lived connection, and c may be wrapped.
-func Recheck(c net.Conn) error {
-	addr, ok := c.RemoteAddr().(certifiedAddr)
-	if !ok || addr.conn.recheck == nil {
-		return nil
-	}
-	if err := addr.conn.recheck(); err != nil {
-		return fmt.Errorf("transport: the certificate of %v is no longer accepted: %w", addr, err)
-	}
-	return nil
-}
-
-// certifiedAddr is the remote address of a peer whose certificate matters after the handshake. Marking the address
-// instead of the connection ensures that wrapping the connection cannot hide an agent or a revoked certificate.
-type certifiedAddr struct {
-	net.Addr
-	conn *tlsConn
-}
+// agentAddr is the remote address of a peer with an agent certificate. Marking the address instead of the connection
+// ensures that wrapping the connection cannot hide an agent.
+type agentAddr struct{ net.Addr }
 
 // RemoteAddr implements net.Conn.
 func (c *tlsConn) RemoteAddr() net.Addr {
-	if c.state.Load() == tlsEstablished && (c.agent || c.recheck != nil) {
-		return certifiedAddr{Addr: c.Conn.RemoteAddr(), conn: c}
+	if c.state.Load() == tlsEstablished && c.agent {
+		return agentAddr{Addr: c.Conn.RemoteAddr()}
 	}
 	return c.Conn.RemoteAddr()
 }
@@ -100,8 +83,8 @@ func (c *tlsConn) RemoteAddr() net.Addr {
 // IsAgent reports whether the other end of a peer connection has presented an agent certificate. On an accepted
 // connection the result is valid after the first Read.
 func IsAgent(c net.Conn) bool {
-	addr, ok := c.RemoteAddr().(certifiedAddr)
-	return ok && addr.conn.agent
+	_, ok := c.RemoteAddr().(agentAddr)
+	return ok
 }
 
 // doHandshake performs the TLS handshake and records the peer's identity.
@@ -120,9 +103,11 @@ func (c *tlsConn) doHandshake(ctx context.Context) error {
 		case certs.User:
 			c.name = leaf.Subject.CommonName
 		}
-	}
-	if c.cfg.Monitor != nil && len(state.PeerCertificates) > 0 {
-		c.recheck = c.cfg.Monitor(state.PeerCertificates)
+		if c.cfg.Monitor != nil {
+			if recheck := c.cfg.Monitor(state.PeerCertificates); recheck != nil {
+				c.cfg.watchdog.add(c, recheck)
+			}
+		}
 	}
 	c.state.Store(tlsEstablished)
 	return nil
@@ -138,7 +123,19 @@ func (c *tlsConn) Read(p []byte) (int, error) {
 	if c.state.Load() == tlsPlain {
 		return c.raw.Read(p)
 	}
-	return c.Conn.Read(p)
+	n, err := c.Conn.Read(p)
+	return n, c.explain(err)
+}
+
+// explain replaces the error of a read or write if the watchdog has closed the connection.
+func (c *tlsConn) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if revoked := c.revoked.Load(); revoked != nil {
+		return *revoked
+	}
+	return err
 }
 
 // negotiate detects whether the peer uses TLS and, if so, performs the handshake.
@@ -220,7 +217,8 @@ func (c *tlsConn) Write(p []byte) (int, error) {
 	case tlsPlain:
 		return c.raw.Write(p)
 	}
-	return c.Conn.Write(p)
+	n, err := c.Conn.Write(p)
+	return n, c.explain(err)
 }
 
 // CloseWrite closes the sending direction. This end can still read.
@@ -241,7 +239,13 @@ func (c *tlsConn) CloseWrite() error {
 
 // Close implements net.Conn. Unlike tls.Conn, it sends no close_notify alert, with which a peer that does not read could
 // block the caller. If the end of the connection delimits a message, call CloseWrite first.
-func (c *tlsConn) Close() error { return c.raw.Close() }
+func (c *tlsConn) Close() error {
+	c.closed.Store(true)
+	if c.cfg.watchdog != nil {
+		c.cfg.watchdog.remove(c)
+	}
+	return c.raw.Close()
+}
 
 // peekingConn is a connection whose first bytes may have been read to detect the protocol.
 type peekingConn struct {

@@ -9,5 +9,5 @@
 //   - Sessions are never resumed, so a revoked or untrusted certificate cannot open
 //     new connections. [Store.Monitor] checks existing connections.
 //   - If changed files are invalid, the previous certificates stay in use, the error is
-//     logged, and the reload is retried every second.
+//     logged, and the reload is retried every second. A valid CRL applies even then.
 package certs

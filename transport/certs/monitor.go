@@ -9,16 +9,15 @@ import (
 // pollInterval is how often monitored connections cause a store to look for changed files.
 const pollInterval = time.Second
 
-// Monitor returns a function that checks whether a member that presented chain in a handshake is still trusted. The
+// Monitor returns a function that checks whether a peer that presented chain in a handshake is still trusted. The
 // function verifies chain again only after the store's files have changed, and is safe for concurrent use.
 //
 // Validity periods are ignored. The handshake has checked them, and an expiry that closed established connections would
-// stop a whole cluster at the same moment. With Tolerate or TrustAnyServer, or without a CAFile, the check always
-// succeeds.
+// stop a whole cluster at the same moment. With Tolerate or without a CAFile, there is nothing to check, and the result is nil.
 func (s *Store) Monitor(chain []*x509.Certificate) (recheck func() error) {
 	o := &s.options
-	if o.Tolerate != nil || o.TrustAnyServer || o.CAFile == "" {
-		return func() error { return nil }
+	if o.Tolerate != nil || o.CAFile == "" {
+		return nil
 	}
 
 	var (

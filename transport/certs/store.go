@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -181,12 +182,29 @@ func (s *Store) refresh() *loaded {
 	if err != nil {
 		s.retry = time.Now().Add(retryInterval)
 		s.failure = err.Error()
+		s.current = s.current.withNewRevocations(&s.options)
 		return s.current
 	}
 	s.current = reloaded
 	s.retry = time.Time{}
 	s.failure = ""
 	return reloaded
+}
+
+// withNewRevocations returns l with the current contents of the CRL file, so that another file's error cannot delay a
+// revocation. If the CRL file is unchanged or invalid, it returns l itself.
+func (l *loaded) withNewRevocations(o *Options) *loaded {
+	if o.CRLFile == "" {
+		return l
+	}
+	revoked, err := readRevocations(o.CRLFile, l.trusted)
+	if err != nil || maps.Equal(revoked, l.revoked) { // the reload has failed too, and is retried
+		return l
+	}
+	updated := *l
+	updated.revoked = revoked
+	updated.configure(o)
+	return &updated
 }
 
 func (o *Options) stamps() (list stamps) {

@@ -36,7 +36,7 @@ const (
 	// tick is the interval at which links are pinged and checked. Silence is counted in ticks, so that a process that was
 	// paused does not blame its peers.
 	tick = 500 * time.Millisecond
-	// recheckInterval is how often the certificates of the peers are checked again.
+	// recheckInterval is how often the cluster identities of the peers are checked again.
 	recheckInterval = 2 * tick
 	// stallTicks is the number of ticks without data after which a lane is stalled. Three round trips are added to it.
 	stallTicks = 3

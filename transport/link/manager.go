@@ -605,8 +605,7 @@ func (m *Manager) maintain() {
 // recheck closes the links whose peers would no longer be admitted.
 func (m *Manager) recheck() {
 	for _, l := range m.snapshot() {
-		control, bulk := l.lanes[controlLane].conn, l.lanes[bulkLane].conn
-		if err := cmp.Or(m.checkIdentity(l.Identity()), transport.Recheck(control), transport.Recheck(bulk)); err != nil {
+		if err := m.checkIdentity(l.Identity()); err != nil {
 			l.close(err)
 		}
 	}

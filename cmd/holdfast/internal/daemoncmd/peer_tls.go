@@ -195,7 +195,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 		OnPlaintext: func(addr string, cause error) {
 			log.InfoRecurring(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
-		OnReject: logRejectedPeer(log),
+		OnReject: logRejectedPeer(log), OnRevoke: logRevoked(log),
 	})
 	return withSecret(o.Encrypt, network, log), nil
 }

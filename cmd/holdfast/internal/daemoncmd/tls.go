@@ -188,12 +188,19 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 		return nil, err
 	}
 	return transport.TLS(network, transport.TLSConfig{
-		Server: store.Server, Client: store.Client,
+		Server: store.Server, Client: store.Client, Monitor: store.Monitor, OnRevoke: logRevoked(log),
 		OnReject: func(peer net.Addr, cause error) {
 			host, _, _ := net.SplitHostPort(peer.String())
 			log.Warnf("rejected a client connection from %s: %v", host, cause)
 		},
 	}), nil
+}
+
+// logRevoked returns a function that logs why an established connection was closed.
+func logRevoked(log *logs.Logger) func(net.Addr, error) {
+	return func(peer net.Addr, cause error) {
+		log.Warnf("closed a connection with %s, whose certificate is no longer accepted: %v", peerHost(peer), cause)
+	}
 }
 
 // selfSigned sets the certificate and key files of a node with --auto-tls. It generates a new certificate if none
