@@ -118,6 +118,39 @@ var EtcdSections = map[string]string{
 	"peer-transport-security":   "peer-",
 	"socket-options":            "socket-",
 	"discovery-config":          "discovery-",
+
+	// etcd's decoder also fills the Go fields that have no documented key. Its file has no other way to name a CRL.
+	"clienttlsinfo": "clienttlsinfo.",
+	"peertlsinfo":   "peertlsinfo.",
+}
+
+var (
+	etcdTransportKeys = strings.Fields(`cert-file key-file client-cert-file client-key-file client-cert-auth trusted-ca-file
+		auto-tls allowed-cn allowed-hostname skip-client-san-verification`)
+	etcdTLSInfoKeys = strings.Fields(`crlfile allowedcn allowedhostname`)
+)
+
+// EtcdSecurityKeys lists the security settings that etcd reads in each section of its configuration file.
+var EtcdSecurityKeys = map[string][]string{
+	"client-transport-security": etcdTransportKeys,
+	"peer-transport-security":   etcdTransportKeys,
+	"clienttlsinfo":             etcdTLSInfoKeys,
+	"peertlsinfo":               etcdTLSInfoKeys,
+}
+
+// EtcdInternalKeys lists the Go fields that etcd's configuration file can set, that affect security, and that no flag
+// accepts in the same form. The map's values explain what to do instead.
+var EtcdInternalKeys = map[string]string{
+	"hostwhitelist":              "use host-whitelist",
+	"listenclienturls":           "use listen-client-urls",
+	"listenclienthttpurls":       "use listen-client-http-urls",
+	"listenpeerurls":             "use listen-peer-urls",
+	"listenmetricsurls":          "use listen-metrics-urls",
+	"clienttlsinfo.ciphersuites": "use cipher-suites",
+	"peertlsinfo.ciphersuites":   "use cipher-suites",
+	"peertlsinfo.servername":     "use allowed-hostname in peer-transport-security",
+	"clienttlsinfo.emptycn":      "remove the key",
+	"peertlsinfo.emptycn":        "remove the key",
 }
 
 // EtcdSectionKeys maps section keys, with their prefix, to flag names where the two differ.
@@ -127,6 +160,13 @@ var EtcdSectionKeys = map[string]string{
 	"skip-client-san-verification": "peer-skip-client-san-verification",
 	"peer-allowed-hostname":        "peer-cert-allowed-hostname",
 	"peer-allowed-cn":              "peer-cert-allowed-cn",
+
+	"clienttlsinfo.crlfile":         "client-crl-file",
+	"clienttlsinfo.allowedcn":       "client-cert-allowed-cn",
+	"clienttlsinfo.allowedhostname": "client-cert-allowed-hostname",
+	"peertlsinfo.crlfile":           "peer-crl-file",
+	"peertlsinfo.allowedcn":         "peer-cert-allowed-cn",
+	"peertlsinfo.allowedhostname":   "peer-cert-allowed-hostname",
 }
 
 // EtcdOnlyFlags returns the names of etcd's documented flags that the daemon does not define.

@@ -41,6 +41,7 @@ func (p *optionParser) consulOptions(o *Options) {
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
 	o.InitialRootPassword = p.initialRootPassword(o)
+	p.checkBitnamiPassword(o)
 	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
 		o.Name = o.peerHost()
 	}

@@ -1,24 +1,17 @@
 package daemoncmd
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 
 	"github.com/urfave/cli/v3"
-	"gopkg.in/yaml.v3"
 )
-
-const maxConfigBytes = 1 << 20
 
 // commandLineOnly lists the flags that the configuration file cannot set.
 var commandLineOnly = []string{"config", checkConfig, printVersion}
@@ -38,6 +31,9 @@ type setting struct {
 	from        source
 	where       string // variable name, or file and line
 }
+
+// flag returns the name of the daemon's flag that the setting corresponds to, if there is one.
+func (s setting) flag() string { return cmp.Or(cmdline.EtcdAliases[s.name], s.name) }
 
 // label returns the name of the setting as the user specified it.
 func (s setting) label() string {
@@ -131,7 +127,18 @@ func (r *settingsReader) summarizeEtcdSettings() {
 }
 
 func (r *settingsReader) problem(format string, args ...any) {
-	r.problems = append(r.problems, fmt.Sprintf(format, args...))
+	addOnce(&r.problems, fmt.Sprintf(format, args...))
+}
+
+func (r *settingsReader) note(format string, args ...any) {
+	addOnce(&r.notes, fmt.Sprintf(format, args...))
+}
+
+// addOnce adds text to list unless it is already there. etcd's file is read twice; see yamlFile.
+func addOnce(list *[]string, text string) {
+	if !slices.Contains(*list, text) {
+		*list = append(*list, text)
+	}
 }
 
 // apply sets the flag that corresponds to each setting. For a setting without such a flag, it records an error or a
@@ -140,19 +147,19 @@ func (r *settingsReader) apply(settings []setting) {
 	ownFlags := program.FlagNames(r.cmd.Flags)
 	for _, s := range settings {
 		where := s.location()
-		flag := cmp.Or(cmdline.EtcdAliases[s.name], s.name)
-		isTrue, err := cmdline.ParseBool(s.value, false)
-		isFalse := err == nil && !isTrue
+		flag := s.flag()
+		isTrue, _ := cmdline.ParseBool(s.value, false)
 		if s.name == "debug" && isTrue { // etcd's --debug means --log-level debug
 			flag = "log-level"
 			s.value = "debug"
 		}
+		isOff := s.value == "" || isFalse(s.value) && !slices.Contains(allowLists, flag) // "n" is also a name
 		reason, rejected := cmdline.EtcdRejected[s.name]
 		misplaced := s.from == fromFile && slices.Contains(commandLineOnly, flag)
 		switch {
 		case slices.Contains(ownFlags, flag) && !misplaced:
 			r.set(s, flag, where)
-		case rejected && s.value != "" && !isFalse:
+		case rejected && !isOff:
 			r.problem("%s: %s", where, reason)
 		case rejected:
 			continue // an unsupported feature that is turned off is harmless
@@ -241,135 +248,4 @@ func (r *settingsReader) readEnvironment() (holdfastSettings, etcdSettings []set
 		}
 	}
 	return holdfastSettings, etcdSettings
-}
-
-// readFile returns the settings in a configuration file, or nil if path is empty.
-func (r *settingsReader) readFile(path string) []setting {
-	if path == "" {
-		return nil
-	}
-	top, err := readConfigFile(path)
-	if err == nil && !r.etcdFile && top.Kind == yaml.MappingNode {
-		err = top.Decode(&map[string]any{}) // detects duplicate keys, which only etcd's format allows
-	}
-	if err != nil {
-		r.problem("--config %s: %v; fix the file or omit the flag", path, err)
-		return nil
-	}
-	return r.readSection(path, top, "" /* prefix */, true /* isTop */)
-}
-
-// readSection returns the settings in a YAML mapping, with prefix prepended to their names.
-func (r *settingsReader) readSection(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
-	// The content alternates between keys and values. If a key is repeated, its last occurrence wins.
-	lastKey := map[string]*yaml.Node{}
-	for pair := range slices.Chunk(mapping.Content, 2) {
-		lastKey[pair[0].Value] = pair[0]
-	}
-	for pair := range slices.Chunk(mapping.Content, 2) {
-		key := pair[0]
-		name := prefix + key.Value
-		value := cmp.Or(pair[1].Alias, pair[1])
-		name = cmp.Or(cmdline.EtcdSectionKeys[name], name)
-		where := fmt.Sprintf("--config %s, line %d", path, key.Line)
-		if lastKey[key.Value] != key {
-			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring %s, because it is set again later", where, name))
-			continue
-		}
-		isNull := value.Tag == "!!null"
-		sectionPrefix, isSection := cmdline.EtcdSections[name]
-		mayHaveKeys := value.Kind == yaml.MappingNode || isNull
-		if isSection && isTop && mayHaveKeys {
-			settings = append(settings, r.readSection(path, value, sectionPrefix, false /* isTop */)...)
-			continue
-		}
-		values := []string{value.Value}
-		switch {
-		case r.etcdFile && value.Kind == yaml.MappingNode && !r.isKnown(name):
-			r.ignored = append(r.ignored, name)
-		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
-			r.problem("%s: %s must be a single value or a list of values", where, name)
-		case len(values) == 0:
-			continue // an empty list keeps the default
-		case r.etcdFile && (isNull || slices.Equal(values, []string{""})):
-			continue // etcd's sample configuration lists unset keys with empty values
-		case isNull:
-			r.problem("%s: %s has no value; set a value or remove the line", where, name)
-		default:
-			text := r.convertEtcdDuration(name, strings.Join(values, ","))
-			settings = append(settings, setting{name: name, value: text, from: fromFile, where: where})
-		}
-	}
-	return settings
-}
-
-// convertEtcdDuration adds a unit to a duration that etcd's configuration file gives as a number of nanoseconds. Other
-// values are returned unchanged.
-func (r *settingsReader) convertEtcdDuration(name, value string) string {
-	flag := cmp.Or(cmdline.EtcdAliases[name], name)
-	if !r.etcdFile || !slices.Contains(cmdline.EtcdDurations, flag) {
-		return value
-	}
-	nanoseconds, err := cmdline.ParseNumber(value, 0)
-	if err != nil {
-		return value
-	}
-	return time.Duration(nanoseconds).String()
-}
-
-// isKnown reports whether name is a flag of the daemon or of etcd.
-func (r *settingsReader) isKnown(name string) bool {
-	return slices.Contains(program.FlagNames(r.cmd.Flags), name) || slices.Contains(cmdline.EtcdOnlyFlags(), name)
-}
-
-// readConfigFile returns the file's top-level mapping, which is empty if the file is empty.
-func readConfigFile(path string) (*yaml.Node, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, errors.Unwrap(err) // the caller's message already includes the path
-	}
-	defer file.Close()
-	content, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("read: %w", err)
-	}
-	if len(content) > maxConfigBytes {
-		return nil, fmt.Errorf("file exceeds %d bytes", maxConfigBytes)
-	}
-	document, err := decodeSingleDocument(content)
-	if err != nil {
-		return nil, err
-	}
-	if document == nil {
-		return &yaml.Node{}, nil
-	}
-	top := document.Content[0]
-	if top.Kind != yaml.MappingNode {
-		return nil, errors.New(`expected a YAML mapping of "name: value" lines`)
-	}
-	return top, nil
-}
-
-// decodeSingleDocument returns the only non-empty YAML document in content, or nil if there is none.
-func decodeSingleDocument(content []byte) (*yaml.Node, error) {
-	var document *yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(content))
-	for {
-		var next yaml.Node
-		err := decoder.Decode(&next)
-		if errors.Is(err, io.EOF) {
-			return document, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-
-		if next.Content[0].Tag == "!!null" {
-			continue // an empty document
-		}
-		if document != nil {
-			return nil, fmt.Errorf("unexpected second YAML document at line %d", next.Line)
-		}
-		document = &next
-	}
 }
