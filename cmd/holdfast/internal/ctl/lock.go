@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"strconv"
 	"syscall"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/job"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/kernel/clustertime"
@@ -54,8 +54,9 @@ func lockCommand() *cli.Command {
 			"HOLDFAST_FENCING_TOKEN and ETCD_LOCK_REV, and the lock's key in ETCD_LOCK_KEY. Without\n" +
 			"COMMAND, the lock's key is printed, and the lock is held until the process is interrupted.\n\n" +
 			"If the key is deleted, or no keepalive is confirmed for 70% of the TTL, the command receives\n" +
-			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. On Linux, this\n" +
-			"includes the command's process group. Otherwise the exit code is that of the command.\n\n" +
+			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. Otherwise the\n" +
+			"exit code is that of the command. If holdfast is killed, so is the command. Both cases include\n" +
+			"the processes that the command has started (outside Linux, only its process group).\n\n" +
 			"--status also shows the locks and elections of etcd's clients, and leased keys such as\n" +
 			"Patroni's leader key. If the lock NAME is not held, the exit code is 3.",
 		StopOnNthArg: &flagsEndAtName,
@@ -90,6 +91,8 @@ type lock struct {
 	lease     int64
 	tenth     time.Duration // one tenth of the TTL
 	token     int64         // the create revision of key
+	// deadlines holds the latest time at which the command must be killed, until it is received.
+	deadlines chan time.Time
 }
 
 // runLocked implements "holdfast lock". It acquires the lock, runs the command, and releases the lock.
@@ -108,7 +111,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return program.Usage(cmd, "--ttl must be between %d seconds and 100 years", lease.MinTTL)
 	}
 	what := "lock " + printableKey(name)
-	signals := notifyTermination()
+	signals := job.NotifyTermination()
 	defer signal.Stop(signals)
 
 	grantRequested := time.Now()
@@ -122,7 +125,10 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		key:    fmt.Sprintf("%s/%x", name, granted.ID),
 		lease:  granted.ID,
 		tenth:  time.Duration(granted.TTL) * time.Second / 10,
+
+		deadlines: make(chan time.Time, 1),
 	}
+	l.confirm(grantRequested)
 
 	// held is canceled, with the reason as its cause, as soon as the lock is lost.
 	held, markLost := context.WithCancelCause(ctx)
@@ -168,17 +174,6 @@ func (l *lock) hold(held context.Context, cmd *cli.Command, signals <-chan os.Si
 	}
 }
 
-// notifyTermination returns a channel that receives the signals that ask the process to exit.
-func notifyTermination() chan os.Signal {
-	signals := make(chan os.Signal, 1)
-	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		if !signal.Ignored(s) { // keep ignoring signals that are already ignored, as under nohup
-			signal.Notify(signals, s)
-		}
-	}
-	return signals
-}
-
 // release revokes the lease, which deletes the client's key. A failure only causes a warning, because the lease expires
 // within ttl seconds anyway.
 func (l *lock) release(ctx context.Context, cmd *cli.Command, ttl uint64) {
@@ -202,11 +197,7 @@ func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 		sent := time.Now()
 		response := new(pb.LeaseKeepAliveResponse)
 		if !sent.Before(deadline) {
-			return codedError{
-				error: fmt.Errorf("%w: no keepalive was confirmed for %v: %v",
-					errLockLost, giveUpTenths*l.tenth, cmp.Or(failure, context.DeadlineExceeded)),
-				code: exitCondition,
-			}
+			return l.unconfirmed(cmp.Or(failure, context.DeadlineExceeded))
 		}
 		attempt, cancel := context.WithDeadline(ctx, deadline)
 		failure = l.client.ReadV3(attempt, "lease/keepalive", &pb.LeaseKeepAliveRequest{ID: l.lease}, response)
@@ -221,8 +212,26 @@ func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 			}
 		default:
 			confirmed = sent
+			l.confirm(sent)
 			pause = renewTenths*l.tenth - time.Since(sent)
 		}
+	}
+}
+
+// confirm postpones the command's deadline, after the cluster has confirmed a request for the lease that was sent at that time.
+func (l *lock) confirm(sent time.Time) {
+	select {
+	case <-l.deadlines: // outdated
+	default:
+	}
+	l.deadlines <- sent.Add((giveUpTenths + graceTenths) * l.tenth)
+}
+
+// unconfirmed returns the error for a lock whose keepalives have failed for too long.
+func (l *lock) unconfirmed(cause error) error {
+	return codedError{
+		error: fmt.Errorf("%w: no keepalive was confirmed for %v: %v", errLockLost, giveUpTenths*l.tenth, cause),
+		code:  exitCondition,
 	}
 }
 
@@ -308,61 +317,59 @@ func (l *lock) awaitDeletion(ctx context.Context, kv *mvccpb.KeyValue, revision 
 }
 
 // run runs the command until it exits or held is done. It forwards signals, and keeps the lock while the command
-// handles them.
+// handles them. Only a command that exits by itself may leave processes behind.
 func (l *lock) run(held context.Context, cmd *cli.Command, command []string, signals <-chan os.Signal) error {
 	what := "lock " + printableKey(l.name)
 	token := strconv.FormatInt(l.token, 10)
-	child := exec.Command(command[0], command[1:]...)
-	child.Env = append(os.Environ(), "HOLDFAST_FENCING_TOKEN="+token, "ETCD_LOCK_REV="+token, "ETCD_LOCK_KEY="+l.key)
-	child.Stdin = cmd.Root().Reader
-	child.Stdout = unescaped(cmd.Root().Writer)
-	child.Stderr = unescaped(cmd.Root().ErrWriter)
-	restoreTerminal := setProcessGroup(child)
-	defer restoreTerminal()
-	if err := child.Start(); err != nil {
+	work, err := job.Start(job.Command{
+		Args:   command,
+		Env:    append(os.Environ(), "HOLDFAST_FENCING_TOKEN="+token, "ETCD_LOCK_REV="+token, "ETCD_LOCK_KEY="+l.key),
+		Stdin:  cmd.Root().Reader,
+		Stdout: unescaped(cmd.Root().Writer),
+		Stderr: unescaped(cmd.Root().ErrWriter),
+	}, <-l.deadlines)
+	if err != nil {
 		return commandError(what, command[0], err, "check that the command exists and is executable")
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- child.Wait() }()
+	defer work.Close()
+	go func() {
+		for {
+			select {
+			case deadline := <-l.deadlines:
+				work.SetDeadline(deadline)
+			case <-held.Done():
+				return
+			}
+		}
+	}()
 
 	interrupted := false
 	for {
 		select {
 		case s := <-signals:
 			interrupted = true
-			signalCommand(child, s.(syscall.Signal))
+			work.Signal(s.(syscall.Signal))
 		case <-held.Done():
-			signalCommand(child, syscall.SIGTERM)
-			killAfter(context.Background(), child, graceTenths*l.tenth)
-			<-exited
+			work.Signal(syscall.SIGTERM)
+			work.TerminateDetached()
+			work.KillAfter(context.Background(), graceTenths*l.tenth)
+			<-work.Exited
 			return commandError(what, l.key, context.Cause(held), "the command was stopped")
-		case err := <-exited:
-			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-				code := exit.ExitCode()
-				if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-					interrupted = true
-					code = exitSignaled + int(status.Signal())
-				}
-				err = &program.PlainError{Code: code}
-			}
-			if interrupted {
+		case exit := <-work.Exited:
+			if interrupted || exit.Status.Signaled() {
 				// Keep the lock for up to one TTL while the command's children exit.
-				killAfter(held, child, 10*l.tenth)
+				work.TerminateDetached()
+				work.KillAfter(held, 10*l.tenth)
 			}
-			return err
+			switch {
+			case exit.Expired: // this process was suspended
+				return commandError(what, l.key, l.unconfirmed(context.DeadlineExceeded), "the command was stopped")
+			case exit.Status.Signaled():
+				return &program.PlainError{Code: exitSignaled + int(exit.Status.Signal())}
+			case exit.Status.ExitStatus() != program.ExitSuccess:
+				return &program.PlainError{Code: exit.Status.ExitStatus()}
+			}
+			return nil
 		}
 	}
-}
-
-// killAfter waits for the command's process group to exit, and kills it when the timeout expires or ctx is done. It
-// waits for the whole group because a shell may exit before its children.
-func killAfter(ctx context.Context, child *exec.Cmd, timeout time.Duration) {
-	end := time.Now().Add(timeout)
-	for time.Now().Before(end) && ctx.Err() == nil {
-		if running := signalCommand(child, 0); !running { // signal 0 only checks for existence
-			break
-		}
-		time.Sleep(min(lockRetryPause, time.Until(end)))
-	}
-	signalCommand(child, syscall.SIGKILL)
 }
