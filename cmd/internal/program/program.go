@@ -31,11 +31,16 @@ func (e *UsageError) Error() string { return e.Text }
 
 // Usage returns a UsageError that includes the command's name and refers to its help.
 func Usage(cmd *cli.Command, format string, args ...any) error {
+	return UsageOf(cmd.Path(), format, args...)
+}
+
+// UsageOf is like Usage for the command with the given path, which starts with the program name.
+func UsageOf(path []string, format string, args ...any) error {
 	what := "command line"
-	if name := CommandName(cmd); name != "" {
-		what = name + ": " + what
+	if len(path) > 1 {
+		what = strings.Join(path[1:], " ") + ": " + what
 	}
-	return &UsageError{Text: fmt.Sprintf("%s: %s; see \"%s --help\"", what, fmt.Sprintf(format, args...), cmd.FullName())}
+	return &UsageError{Text: fmt.Sprintf("%s: %s; see \"%s --help\"", what, fmt.Sprintf(format, args...), strings.Join(path, " "))}
 }
 
 // CommandName returns the full name of a command without the program name.

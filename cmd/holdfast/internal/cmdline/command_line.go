@@ -17,9 +17,9 @@ import (
 // Line records which flags were set on the command line rather than in the environment, which the flag library does not
 // track.
 type Line struct {
-	Command *cli.Command      // the innermost command
-	path    []string          // command path, excluding the program name
-	flags   map[string]string // last value of each flag, keyed by primary name
+	Command *cli.Command        // the innermost command
+	path    []string            // command path, excluding the program name
+	flags   map[string][]string // values of each flag, keyed by primary name
 	// Unknown lists the undefined flags passed to "holdfast agent". They may be etcd flags.
 	Unknown []UnknownFlag
 	// repeated lists the flags whose earlier values were overridden.
@@ -31,12 +31,16 @@ type Line struct {
 	AsEtcd bool
 	// Undefined is the first command or flag that is not defined, if any. A flag includes its dashes.
 	Undefined string
+	// Misplaced is the usage error for a flag that the library would accept in its position. The command must not run.
+	Misplaced error
 	// intended is the path of the command to which an undefined flag belongs. The flag may precede that command.
 	intended []string
 	// maybeValue is set if an undefined flag is in the position of the VALUE operand.
 	maybeValue bool
 	// valueless is the first flag whose value a script has left out, if any.
 	valueless string
+	// completesOperands is set if shell completion is requested after an operand.
+	completesOperands bool
 }
 
 // UnknownFlag is a flag that the command does not define.
@@ -54,6 +58,18 @@ func HasFlag(cmd *cli.Command, name string) bool {
 	return ok
 }
 
+// FlagValues returns the value of each occurrence of a flag on the command line, exactly as it was typed.
+func FlagValues(cmd *cli.Command, name string) []string { return Of(cmd).flags[name] }
+
+// last returns the last value of a flag on the command line.
+func (l *Line) last(name string) (value string, given bool) {
+	values := l.flags[name]
+	if len(values) == 0 {
+		return "", false
+	}
+	return values[len(values)-1], true
+}
+
 // flagSyntax matches an argument that can be a flag. Its groups are the name, "=" and the value.
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
@@ -62,7 +78,7 @@ var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{
 		Command: app,
-		flags:   map[string]string{},
+		flags:   map[string][]string{},
 		AsEtcd:  strings.TrimSuffix(filepath.Base(args[0]), ".exe") == "etcd",
 	}
 	if line.AsEtcd && (len(args) == 1 || strings.HasPrefix(args[1], "-")) {
@@ -70,33 +86,29 @@ func Scan(app *cli.Command, args []string) []string {
 	}
 	app.Metadata = map[string]any{lineKey: line}
 	s := &scanner{app: app, line: line, rest: args[1:]}
-	for len(s.rest) > 0 {
-		valid := s.scanArgument()
-		if s.unknownCommand != "" && slices.ContainsFunc(args, isHelpFlag) {
-			// With --help, the library would ignore the command and succeed. Without the other arguments, nothing can run.
-			return slices.Concat(args[:1], line.path, []string{s.unknownCommand})
-		}
-		if !valid {
-			return args
-		}
+	valid := true
+	for valid && len(s.rest) > 0 {
+		valid = s.scanArgument()
 	}
+	if s.unknownCommand != "" && slices.ContainsFunc(args, isHelpFlag) {
+		// With --help, the library would ignore the command and succeed. Without the other arguments, nothing can run.
+		return slices.Concat(args[:1], line.path, []string{s.unknownCommand})
+	}
+	if args[len(args)-1] == completionFlag {
+		line.completesOperands = len(s.operands) > 0
+		return args
+	}
+	line.Misplaced = cmp.Or(s.checkInformational(args[1:], valid), s.checkProgramArguments(s.programArgs))
 
 	lacksSubcommand := len(line.Command.Commands) > 0
 	guessedWrong := s.guessedValue && len(s.operands) > 2 // more than KEY and VALUE
-	completing := args[len(args)-1] == "--generate-shell-completion"
-	if lacksSubcommand || guessedWrong || completing {
+	if !valid || lacksSubcommand || guessedWrong {
 		return args
 	}
-
 	if len(s.operands) > 0 {
 		s.flags = append(s.flags, "--")
 	}
 	return slices.Concat(args[:1], line.path, s.flags, s.operands)
-}
-
-func isHelpFlag(arg string) bool {
-	match := flagSyntax.FindStringSubmatch(arg)
-	return match != nil && slices.Contains(cli.HelpFlag.Names(), match[1])
 }
 
 // scanner sorts the arguments of a command line into commands, flags and operands.
@@ -108,6 +120,7 @@ type scanner struct {
 	operands       []string
 	guessedValue   bool // an unknown flag was interpreted as the VALUE operand
 	unknownCommand string
+	programArgs    []string // the operands after another program's name, unless that follows "--"
 }
 
 // next consumes and returns the next argument.
@@ -139,6 +152,9 @@ func (s *scanner) scanArgument() (valid bool) {
 	}
 
 	looksLikeFlag := flagSyntax.MatchString(arg)
+	if arg == "--" && len(cmd.Commands) > 0 && !slices.ContainsFunc(slices.Concat(s.flags, s.rest), isHelpFlag) {
+		return true // the library would run the subcommand, so it must be scanned
+	}
 	if !looksLikeFlag && len(cmd.Commands) > 0 {
 		s.line.Undefined = strings.Join(append(slices.Clone(s.line.path), arg), " ")
 		if s.line.Undefined != "completion" { // the library adds that command later
@@ -159,6 +175,9 @@ func (s *scanner) scanArgument() (valid bool) {
 	}
 	s.operands = append(s.operands, arg)
 	if flagsEnded {
+		if !looksLikeFlag { // otherwise the command reports that the program is missing
+			s.programArgs = s.rest
+		}
 		s.takeRestAsOperands()
 	}
 	return true
@@ -259,12 +278,12 @@ func (s *scanner) unknownFlagValue() string {
 // record stores the value of a flag. If this overrides a different value, the flag is noted for a warning, unless its
 // values accumulate.
 func (l *Line) record(name, value string, accumulates bool) {
-	before, ok := l.flags[name]
+	before, ok := l.last(name)
 	changed := ok && before != value
 	if changed && !accumulates && !slices.Contains(l.repeated, name) {
 		l.repeated = append(l.repeated, name)
 	}
-	l.flags[name] = value
+	l.flags[name] = append(l.flags[name], value)
 }
 
 // recordUnknown records a flag that the daemon does not define, replacing any earlier occurrence.
@@ -292,11 +311,11 @@ func (l *Line) showsLockStatus() bool {
 
 // WantsJSON reports whether JSON output was requested. It works even if the command line is invalid.
 func (l *Line) WantsJSON() bool {
-	format, given := l.flags["output"]
+	format, given := l.last("output")
 	if !given {
 		format = os.Getenv(EnvName("output"))
 	}
-	value, given := l.flags["json"]
+	value, given := l.last("json")
 	on, _ := strconv.ParseBool(value) // the flag parser reports an invalid value
 	hasJSONFlag := given && (on || value == "")
 	requested := format == FormatJSON || hasJSONFlag
@@ -329,7 +348,7 @@ func (l *Line) Check() error {
 		}
 	}
 	isKeyCommand := slices.Contains([]string{CategoryKeys, CategoryV2, CategoryWatch}, category)
-	if l.flags["output"] == FormatExtended && !isKeyCommand {
+	if format, _ := l.last("output"); format == FormatExtended && !isKeyCommand {
 		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == CategoryLocal || category == CategoryServer {

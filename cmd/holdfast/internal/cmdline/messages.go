@@ -41,7 +41,7 @@ func (l *Line) LogFormat() string {
 
 // setting returns the value of a flag that the agent shares with etcd, even if parsing has stopped before that flag.
 func (l *Line) setting(name string) string {
-	if value, ok := l.flags[name]; ok {
+	if value, ok := l.last(name); ok {
 		return value
 	}
 	if l.Command.IsSet(name) || l.Command.IsSet("config") {

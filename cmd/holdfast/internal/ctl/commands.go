@@ -125,6 +125,12 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	if line.Command.Name != cmdline.AgentCommand { // a node escapes its own log
 		app.ErrWriter = escapedOutput{w: app.ErrWriter}
 	}
+	reportUsage := func(err error) int {
+		return report(app.ErrWriter, line, &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitUsage, Err: err})
+	}
+	if line.Misplaced != nil {
+		return reportUsage(line.Misplaced)
+	}
 	if isTerminal(app.Writer) {
 		app.Writer = escapedOutput{w: app.Writer}
 	}
@@ -144,6 +150,9 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 		if err != nil && succeeded {
 			failure = &program.PlainError{Text: app.Name + " " + err.Error(), Code: program.ExitFailed}
 		}
+	}
+	if err := line.CheckCompletion(); err != nil {
+		return reportUsage(err)
 	}
 	if failure == nil {
 		return program.ExitSuccess
