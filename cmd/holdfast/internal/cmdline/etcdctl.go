@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"holdfast/cmd/internal/program"
@@ -176,6 +177,32 @@ func CheckDefaultEndpoint(cmd *cli.Command) error {
 		}
 	}
 	return nil
+}
+
+// EtcdctlTLSVariable returns the name of an environment variable that makes etcdctl use TLS, or "".
+func EtcdctlTLSVariable() string {
+	for _, variable := range []string{"ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_CA_FILE", "ETCDCTL_CERT_FILE"} {
+		if os.Getenv(variable) != "" {
+			return variable
+		}
+	}
+	for _, variable := range etcdctlClusterVariables {
+		if slices.ContainsFunc(SplitList(os.Getenv(variable)), HasTLSScheme) {
+			return variable
+		}
+	}
+	if skips, _ := strconv.ParseBool(os.Getenv("ETCDCTL_INSECURE_SKIP_TLS_VERIFY")); skips {
+		return "ETCDCTL_INSECURE_SKIP_TLS_VERIFY"
+	}
+	if insecure, err := strconv.ParseBool(os.Getenv("ETCDCTL_INSECURE_TRANSPORT")); err == nil && !insecure {
+		return "ETCDCTL_INSECURE_TRANSPORT"
+	}
+	return ""
+}
+
+// HasTLSScheme reports whether an endpoint, as the user has typed it, starts with https://.
+func HasTLSScheme(endpoint string) bool {
+	return strings.HasPrefix(strings.ToLower(endpoint), "https://")
 }
 
 // isOtherAddress reports whether an endpoint of etcdctl may reach a different server than [DefaultEndpoint]. TLS does not

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"os"
 	"slices"
 	"strings"
 
@@ -22,20 +23,39 @@ func tlsFiles(cmd *cli.Command) certs.Options {
 	}
 }
 
-// withImpliedTLS adds https:// to the endpoints without a scheme if the command line has a TLS flag, as etcdctl does. The
-// variables of those flags do not count, because they may be intended for another cluster.
+// lacksScheme reports whether an endpoint leaves the choice between TLS and plaintext to the other settings.
+func lacksScheme(endpoint string) bool { return !strings.Contains(endpoint, "://") }
+
+// prefersTLS reports whether a flag or a variable specifies a TLS file or an https:// endpoint.
+func prefersTLS(cmd *cli.Command) bool {
+	files := tlsFiles(cmd)
+	endpoints := slices.Concat(cmd.StringSlice("endpoints"), cmdline.SplitList(os.Getenv(cmdline.EnvName("endpoints"))))
+	return files.CAFile != "" || files.CertFile != "" || files.KeyFile != "" || slices.ContainsFunc(endpoints, cmdline.HasTLSScheme)
+}
+
+// withImpliedTLS adds https:// to the endpoints without a scheme if the other settings use TLS, as etcdctl does.
 func withImpliedTLS(cmd *cli.Command, endpoints []string) []string {
-	hasFlag := slices.ContainsFunc(cmdline.ClientTLSFlags(), func(f cli.Flag) bool { return cmdline.HasFlag(cmd, f.Names()[0]) })
-	if !hasFlag {
+	if !prefersTLS(cmd) {
 		return endpoints
 	}
 	endpoints = slices.Clone(endpoints)
 	for i, endpoint := range endpoints {
-		if !strings.Contains(endpoint, "://") {
+		if lacksScheme(endpoint) {
 			endpoints[i] = "https://" + endpoint
 		}
 	}
 	return endpoints
+}
+
+// checkImpliedPlaintext returns an error if credentials would go to an endpoint without a scheme, which etcdctl would reach with
+// TLS. Its variables cannot select TLS, because during a migration they belong to another cluster.
+func checkImpliedPlaintext(cmd *cli.Command, endpoints []string) error {
+	hasCredentials := cmd.String("username") != "" || cmd.String("token") != ""
+	if variable := cmdline.EtcdctlTLSVariable(); variable != "" && hasCredentials && slices.ContainsFunc(endpoints, lacksScheme) {
+		return program.Usage(cmd, "%s selects TLS, but applies only to etcdctl, so the credentials would be sent in plaintext; "+
+			"specify --endpoints with https:// and --ca-file, or with http://", variable)
+	}
+	return nil
 }
 
 // useTLS configures c with the certificates specified by the global flags.

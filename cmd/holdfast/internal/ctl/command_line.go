@@ -22,7 +22,8 @@ type commandLine struct {
 // one. The command includes no password or token.
 func newCommandLine(cmd *cli.Command, name string) *commandLine {
 	line := &commandLine{cmd: cmd, words: []string{"holdfast " + name + tlsFlags(cmd) + fileFlag(cmd, "password-file")}}
-	if endpoints := strings.Join(cmd.StringSlice("endpoints"), ","); endpoints != "" { // the environment may not outlive cmd
+	// The environment may not outlive cmd.
+	if endpoints := strings.Join(withImpliedTLS(cmd, cmd.StringSlice("endpoints")), ","); endpoints != "" {
 		line.add("endpoints", endpoints)
 	}
 	if user, _, _ := strings.Cut(cmd.String("username"), ":"); cmdline.HasFlag(cmd, "username") {

@@ -23,7 +23,11 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 		}
 		endpoints = []string{cmdline.DefaultAddress}
 	}
-	return newClientFor(cmd, withImpliedTLS(cmd, endpoints))
+	endpoints = withImpliedTLS(cmd, endpoints)
+	if err := checkImpliedPlaintext(cmd, endpoints); err != nil {
+		return nil, err
+	}
+	return newClientFor(cmd, endpoints)
 }
 
 // newClientFor is like newClient, but ignores --endpoints.

@@ -202,6 +202,9 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 		return cfg, program.Usage(cmd, "--from-cert-file and --from-key-file must be specified together")
 	case (files.CAFile != "" || files.CertFile != "") && cfg.URL.Scheme != "https":
 		return cfg, program.Usage(cmd, "certificates are specified for the source, but its URL does not use https://")
+	case cmd.String("from-username") != "" && lacksScheme(sourceURL(cmd)) && (prefersTLS(cmd) || cmdline.EtcdctlTLSVariable() != ""):
+		return cfg, program.Usage(cmd,
+			"other settings use TLS, but the source's password would be sent in plaintext; start its URL with https:// or http://")
 	case cmd.IsSet("from-password-file") && cmd.String("from-username") == "":
 		return cfg, program.Usage(cmd, "--from-password-file is only used with --from-username")
 	case len(cfg.Hidden) > 0 && !cfg.V2:
