@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"holdfast/httpd"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 
 	"github.com/valyala/fasthttp"
@@ -19,23 +20,51 @@ func (h *handler) setAuthHeaders(ctx *fasthttp.RequestCtx) {
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 }
 
-// serveCollection returns the handler for /v2/auth/COLLECTION and the paths below it. It calls serveElement if the
-// path continues with the name of a user, role or token, and serveList otherwise.
-func serveCollection(
-	serveList httpd.Handler, serveElement func(ctx *fasthttp.RequestCtx, r *httpd.Request, name string),
-) httpd.Handler {
-	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-		subpath := strings.Trim(string(r.Path[len(authPrefix):]), "/")
-		_, name, _ := strings.Cut(subpath, "/")
-		switch {
-		case name == "":
-			serveList(ctx, r)
-		case auth.IsName(name):
-			serveElement(ctx, r, name)
-		default:
-			sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
+// collection is /v2/auth/users, /v2/auth/roles or /v2/auth/tokens.
+type collection struct {
+	path string // below authPrefix
+	// nameField is the field of a request's body that can replace the name in the path, or "".
+	nameField    string
+	exists       func(a *access.Access, name string) bool
+	serveList    httpd.Handler
+	serveElement func(ctx *fasthttp.RequestCtx, r *httpd.Request, name string)
+}
+
+// serve serves the collection and the paths below it.
+//
+// As in etcd, a path ignores slashes around a name, and cannot express a name such as ".." or "a//b". The v3 API accepts all of
+// these, so as an extension, a PUT or DELETE of the collection itself takes the exact name from its body.
+func (c collection) serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	exact := strings.TrimPrefix(string(r.Path[len(r.Route.Path):]), "/")
+	name := strings.Trim(exact, "/")
+	path, _, _ := bytes.Cut(ctx.Request.Header.RequestURI(), []byte("?"))
+	hasEscapedSlash := bytes.Contains(bytes.ToUpper(path), []byte("%2F")) // part of a name, so it must not be ignored
+	switch {
+	case exact == "" && !hasEscapedSlash:
+		if name = c.nameInBody(ctx); name == "" {
+			c.serveList(ctx, r)
+			return
 		}
+		r.Path = []byte(r.Route.Path + "/" + name) // for the audit log
+		c.serveElement(ctx, r, name)
+	case !auth.IsName(exact) && c.exists(r.Access(), exact):
+		c.serveElement(ctx, r, exact)
+	case auth.IsName(name) && !hasEscapedSlash:
+		c.serveElement(ctx, r, name)
+	default:
+		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid path")
 	}
+}
+
+// nameInBody returns the name in the body of a PUT or DELETE request, or "" if there is none.
+func (c collection) nameInBody(ctx *fasthttp.RequestCtx) string {
+	var fields map[string]any
+	isChange := ctx.IsPut() || ctx.IsDelete()
+	if c.nameField == "" || !isChange || !utf8.Valid(ctx.PostBody()) || json.Unmarshal(ctx.PostBody(), &fields) != nil {
+		return ""
+	}
+	name, _ := fields[c.nameField].(string)
+	return name
 }
 
 // serveAccessChange applies a change of users, roles or tokens. The response has a body only if the change fails.

@@ -35,16 +35,16 @@ func API(n *node.Node) *httpd.API {
 	public := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve}
 	}
-	accessRoute := func(path string, serve httpd.Handler, exists func(*access.Access, string) bool) httpd.Route {
+	accessRoute := func(c collection) httpd.Route {
 		return httpd.Route{
-			Path:       authPrefix + path,
+			Path:       authPrefix + c.path,
 			Subtree:    true,
 			Read:       node.Root,
 			Write:      node.Root,
-			Serve:      serve,
+			Serve:      c.serve,
 			Error:      sendMessage,
 			NeedsReady: always,
-			Redact:     redact(exists),
+			Redact:     redact(c.exists),
 		}
 	}
 	return &httpd.API{
@@ -79,9 +79,9 @@ func API(n *node.Node) *httpd.API {
 				Error:      sendMessage,
 				NeedsReady: always,
 			},
-			accessRoute("/users", serveCollection(h.serveUsers, h.serveUser), userExists),
-			accessRoute("/roles", serveCollection(h.serveRoles, h.serveRole), roleExists),
-			accessRoute("/tokens", serveCollection(h.serveTokens, h.serveToken), tokenExists),
+			accessRoute(collection{path: "/users", nameField: "user", exists: userExists, serveList: h.serveUsers, serveElement: h.serveUser}),
+			accessRoute(collection{path: "/roles", nameField: "role", exists: roleExists, serveList: h.serveRoles, serveElement: h.serveRole}),
+			accessRoute(collection{path: "/tokens", exists: tokenExists, serveList: h.serveTokens, serveElement: h.serveToken}),
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, NeedsReady: always},
 			{
 				Path:       usagePrefix,
@@ -112,7 +112,7 @@ func redact(exists func(*access.Access, string) bool) func(*httpd.Request) strin
 	}
 }
 
-// userExists, roleExists and tokenExists are the arguments of redact.
+// userExists, roleExists and tokenExists report whether a collection has an element.
 func userExists(a *access.Access, name string) bool { return a.User(name) != nil }
 func roleExists(a *access.Access, name string) bool {
 	return name == access.RootName || a.Role(name) != nil

@@ -742,6 +742,28 @@ paths:
                 properties:
                   users: {type: array, nullable: true, items: {$ref: "#/components/schemas/User"}}
         default: {$ref: "#/components/responses/V2Error"}
+    put:
+      operationId: setUserByExactName
+      tags: [Authentication]
+      summary: Create or change the user that the body names
+      description: >-
+        An extension of etcd's API, for names that a path cannot express, such as `a//b` or `..`.
+        Likewise, a DELETE request with the body `{"user": NAME}` deletes that user.
+      x-permission: root
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/UserChange"}}
+      responses:
+        "200":
+          description: The user was changed, or was created with roles.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/UserChange"}}
+        "201":
+          description: The user was created without roles.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/UserChange"}}
+        default: {$ref: "#/components/responses/V2Error"}
   /v2/auth/users/{name}:
     parameters:
       - name: name
@@ -815,6 +837,28 @@ paths:
                 required: [roles]
                 properties:
                   roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
+        default: {$ref: "#/components/responses/V2Error"}
+    put:
+      operationId: setRoleByExactName
+      tags: [Authentication]
+      summary: Create or change the role that the body names
+      description: >-
+        An extension of etcd's API, for names that a path cannot express, such as `a//b` or `..`.
+        Likewise, a DELETE request with the body `{"role": NAME}` deletes that role.
+      x-permission: root
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Role"}}
+      responses:
+        "200":
+          description: The role was changed.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Role"}}
+        "201":
+          description: The role was created.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Role"}}
         default: {$ref: "#/components/responses/V2Error"}
   /v2/auth/roles/{name}:
     parameters:

@@ -4,11 +4,14 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 )
+
+const authPrefix = "/v2/auth/"
 
 // User is a user as returned by /v2/auth/users.
 type User struct {
@@ -39,14 +42,17 @@ type Token struct {
 }
 
 // Access sends a request to a path under /v2/auth and returns the response body. If result is not nil, the body is also
-// decoded into it.
+// decoded into it. In "users/NAME" and "roles/NAME", the name is exact, whatever characters it contains.
 func (c *Client) Access(ctx context.Context, method, path string, request, result any) (raw []byte, err error) {
 	var resp Response
-	path = "/v2/auth/" + path
-	if method == http.MethodGet {
-		resp, err = c.Get(ctx, path, nil)
-	} else {
-		resp, err = c.writeJSON(ctx, method, path, request)
+	collection, name, hasName := strings.Cut(path, "/")
+	switch {
+	case hasName && (collection == "users" || collection == "roles") && !fitsInPath(name):
+		resp, err = c.accessThroughCollection(ctx, method, collection, name, request)
+	case method == http.MethodGet:
+		resp, err = c.Get(ctx, authPrefix+path, nil)
+	default:
+		resp, err = c.writeJSON(ctx, method, authPrefix+path, request)
 	}
 	if err != nil {
 		return nil, err
@@ -55,6 +61,44 @@ func (c *Client) Access(ctx context.Context, method, path string, request, resul
 		return nil, resp.protocolError()
 	}
 	return resp.Body, nil
+}
+
+// fitsInPath reports whether a server takes a name literally as a segment of a path.
+func fitsInPath(name string) bool {
+	return name != "." && name != ".." && !strings.Contains(name, "/")
+}
+
+// accessThroughCollection sends a request for a user or role without putting its name into the URL. A write has the name in its
+// body, and a read searches the list.
+func (c *Client) accessThroughCollection(ctx context.Context, method, collection, name string, request any) (Response, error) {
+	field := strings.TrimSuffix(collection, "s")
+	if method != http.MethodGet {
+		if request == nil {
+			request = map[string]string{field: name}
+		}
+		return c.writeJSON(ctx, method, authPrefix+collection, request)
+	}
+
+	resp, err := c.Get(ctx, authPrefix+collection, nil)
+	if err != nil {
+		return resp, err
+	}
+	var list map[string][]json.RawMessage
+	if json.Unmarshal(resp.Body, &list) != nil {
+		return resp, resp.protocolError()
+	}
+	for _, element := range list[collection] {
+		var fields map[string]any
+		if json.Unmarshal(element, &fields) == nil && fields[field] == name {
+			resp.Body = element
+			return resp, nil
+		}
+	}
+	return resp, &StoreError{
+		Message:  fmt.Sprintf("%s %q does not exist", field, name),
+		Status:   http.StatusNotFound,
+		Endpoint: resp.Endpoint,
+	}
 }
 
 // EnableAuth enables authentication. Unless keepGuests is set, the same change removes the default guest role.

@@ -287,6 +287,8 @@ func (c apiClient) access() {
 	c.call(200, `PUT /v2/auth/roles/{name=app} {"role":"app","grant":{"kv":{"write":["/app/*"]}}}`)
 	c.call(201, `PUT /v2/auth/users/{name=ann} {"user":"ann","password":"password"}`)
 	c.call(200, `PUT /v2/auth/users/{name=ann} {"user":"ann","grant":["app"]}`)
+	c.call(201, `PUT /v2/auth/roles {"role":"a//b"}`)
+	c.call(201, `PUT /v2/auth/users {"user":"..","password":"password"}`)
 	id := c.field(c.call(201, `POST /v2/auth/tokens {"role":"app","ttl":600}`), "id")
 	for _, path := range []string{"users", "users/{name=ann}", "roles", "roles/{name=app}", "tokens"} {
 		c.call(200, "GET /v2/auth/"+path)

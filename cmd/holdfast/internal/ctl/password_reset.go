@@ -37,8 +37,16 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	}
 	defer func() { err = errors.Join(err, removeProof()) }()
 	c.Authorize(authorization)
-	if err := findMember(ctx, cmd, c, "users/"+name, dir); err != nil {
+	users, err := findMember(ctx, cmd, c, dir)
+	if err != nil {
 		return err
+	}
+	if err := users.checkName(cmd, name); err != nil {
+		return err
+	}
+	// Check that the user exists, because the PUT request would create it.
+	if _, err := c.Access(ctx, http.MethodGet, "users/"+name, nil, nil); err != nil {
+		return requestError(program.CommandName(cmd), c, err)
 	}
 	password, err := newPassword(cmd)
 	if err != nil {
@@ -51,20 +59,20 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	return write(cmd.Root().Writer, []byte("Password updated\n"))
 }
 
-// findMember advances c to the endpoint of the member that uses dir. It checks each endpoint by reading path.
-func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
+// findMember advances c to the endpoint of the member that uses dir. It checks each endpoint by listing the users.
+func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, dir string) (users userListing, _ error) {
 	for range c.Endpoints() {
-		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)
+		_, err := c.Access(ctx, http.MethodGet, "users", nil, &users)
 		if err == nil {
-			return nil
+			return users, nil
 		}
 		var rejection *client.StoreError
 		if !errors.As(err, &rejection) || rejection.Status != http.StatusUnauthorized {
-			return requestError(program.CommandName(cmd), c, err)
+			return users, requestError(program.CommandName(cmd), c, err)
 		}
 		c.Next()
 	}
-	return commandError(program.CommandName(cmd), strings.Join(c.Endpoints(), ","),
+	return users, commandError(program.CommandName(cmd), strings.Join(c.Endpoints(), ","),
 		errors.New("none of the specified endpoints uses the data directory "+dir),
 		"set --endpoints to the client URL of the member that uses this directory")
 }

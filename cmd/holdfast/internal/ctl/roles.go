@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/kernel/access"
 
 	"github.com/urfave/cli/v3"
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -77,10 +78,10 @@ func roleAdd(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := mustNotExist(ctx, cmd, "roles/"+name, "Role "+name); err != nil {
+	if err := mustNotExist(ctx, cmd, "roles/"+name, "Role "+printableKey(name)); err != nil {
 		return err
 	}
-	return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, client.Role{Name: name}, "Role "+name+" created")
+	return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, client.Role{Name: name}, "Role "+printableKey(name)+" created")
 }
 
 func roleRemove(ctx context.Context, cmd *cli.Command) error {
@@ -88,7 +89,19 @@ func roleRemove(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return changeAccess(ctx, cmd, http.MethodDelete, "roles/"+name, nil, "Role "+name+" removed")
+	if name == access.RootName && !usesV2(cmd) {
+		return withClient(removeRootRole)(ctx, cmd)
+	}
+	return changeAccess(ctx, cmd, http.MethodDelete, "roles/"+name, nil, "Role "+printableKey(name)+" removed")
+}
+
+// removeRootRole removes a root role that was added with the v3 API. In the v2 API, that role is built in.
+func removeRootRole(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	request := &pb.AuthRoleDeleteRequest{Role: access.RootName}
+	if err := c.WriteV3(ctx, "auth/role/delete", request, new(pb.AuthRoleDeleteResponse)); err != nil {
+		return requestError(program.CommandName(cmd), c, err)
+	}
+	return write(cmd.Root().Writer, []byte("Role root removed\n"))
 }
 
 // canonicalPattern cleans a key pattern, preserving a trailing slash.
@@ -143,7 +156,7 @@ func rolePermissions(change string) cli.ActionFunc {
 			permissions.KV.Write = []string{pattern}
 		}
 		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: permissions},
-			"Role "+name+" updated")
+			"Role "+printableKey(name)+" updated")
 	}
 }
 
@@ -324,7 +337,7 @@ func rolePermissionsV3(change string) func(context.Context, *cli.Command, *clien
 		if err != nil {
 			return requestError(program.CommandName(cmd), c, err)
 		}
-		return write(cmd.Root().Writer, []byte("Role "+name+" updated\n"))
+		return write(cmd.Root().Writer, []byte("Role "+printableKey(name)+" updated\n"))
 	}
 }
 

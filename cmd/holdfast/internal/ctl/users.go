@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -18,7 +19,7 @@ import (
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
 		return []cli.Flag{
-			&cmdline.ListFlag{Name: "roles", Config: cmdline.ParseList, Usage: "comma-separated `ROLES`", Local: true},
+			&cmdline.ListFlag{Name: "roles", Config: cmdline.ParseList, Usage: "comma-separated `ROLES`, or the exact name of one role", Local: true},
 		}
 	}
 	return &cli.Command{
@@ -85,21 +86,33 @@ func nameArgument(cmd *cli.Command, what string) (string, error) {
 }
 
 // userArgument returns the name of an existing user.
-func userArgument(cmd *cli.Command) (string, error) {
+func userArgument(ctx context.Context, cmd *cli.Command) (string, error) {
 	name, err := nameArgument(cmd, "USER")
 	if err != nil {
 		return "", err
 	}
-	return name, checkUserName(cmd, name)
+	return name, checkUserName(ctx, cmd, name)
 }
 
-// checkUserName rejects an empty name. It also rejects USER:PASSWORD, without echoing it, so that the password is not
-// sent as part of the name.
-func checkUserName(cmd *cli.Command, name string) error {
-	switch {
-	case name == "":
-		return program.Usage(cmd, "USER is missing")
-	case strings.Contains(name, ":"):
+// checkUserName rejects USER:PASSWORD, without echoing it or sending it to the server. The v3 API allows colons in names, as in
+// system:node, so such a name is looked up in the list of users.
+func checkUserName(ctx context.Context, cmd *cli.Command, name string) error {
+	if !strings.Contains(name, ":") {
+		return nil
+	}
+	var list userListing
+	if _, err := accessRequest(ctx, cmd, http.MethodGet, "users", nil, &list); err != nil {
+		return err
+	}
+	return list.checkName(cmd, name)
+}
+
+// userListing is the response from /v2/auth/users.
+type userListing struct{ Users []client.User }
+
+// checkName is like checkUserName for a list that has been read.
+func (l userListing) checkName(cmd *cli.Command, name string) error {
+	if strings.Contains(name, ":") && !slices.ContainsFunc(l.Users, func(u client.User) bool { return u.Name == name }) {
 		return program.Usage(cmd, "specify only the user name, without a colon or password")
 	}
 	return nil
@@ -115,7 +128,7 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 	if name == "" {
 		return program.Usage(cmd, "USER is missing")
 	}
-	if err := mustNotExist(ctx, cmd, "users/"+name, "User "+name); err != nil {
+	if err := mustNotExist(ctx, cmd, "users/"+name, "User "+printableKey(name)); err != nil {
 		return err
 	}
 	if !hasPassword {
@@ -124,7 +137,7 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
-		"User "+name+" created")
+		"User "+printableKey(name)+" created")
 }
 
 // mustNotExist returns an error if the user or role at path exists. Without this check, adding an existing user would
@@ -144,12 +157,15 @@ func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) erro
 
 // userPassword implements "user passwd".
 func userPassword(ctx context.Context, cmd *cli.Command) error {
-	name, err := userArgument(cmd)
+	name, err := nameArgument(cmd, "USER")
 	if err != nil {
 		return err
 	}
 	if dir := cmd.String("data-dir"); dir != "" {
 		return replaceLostPassword(ctx, cmd, name, dir)
+	}
+	if err := checkUserName(ctx, cmd, name); err != nil {
+		return err
 	}
 	// Check that the user exists, because the PUT request would create it.
 	if _, err := accessRequest(ctx, cmd, http.MethodGet, "users/"+name, nil, nil); err != nil {
@@ -164,11 +180,11 @@ func userPassword(ctx context.Context, cmd *cli.Command) error {
 }
 
 func userRemove(ctx context.Context, cmd *cli.Command) error {
-	name, err := userArgument(cmd)
+	name, err := userArgument(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	return changeAccess(ctx, cmd, http.MethodDelete, "users/"+name, nil, "User "+name+" removed")
+	return changeAccess(ctx, cmd, http.MethodDelete, "users/"+name, nil, "User "+printableKey(name)+" removed")
 }
 
 // userRoles returns the action that changes a user's roles. change is "grant" or "revoke".
@@ -179,20 +195,49 @@ func userRoles(change string) cli.ActionFunc {
 			return err
 		}
 		name := args[0]
-		if err := checkUserName(cmd, name); err != nil {
+		if err := checkUserName(ctx, cmd, name); err != nil {
 			return err
 		}
-		roles := append(cmd.StringSlice("roles"), args[1:]...)
+		roles, err := rolesFlag(ctx, cmd)
+		if err != nil {
+			return err
+		}
+		roles = append(roles, args[1:]...)
 		if len(roles) == 0 {
 			return program.Usage(cmd, "No roles specified; please use `--roles`")
 		}
 		return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]any{"user": name, change: roles},
-			"User "+name+" updated")
+			"User "+printableKey(name)+" updated")
 	}
 }
 
+// rolesFlag returns the roles in --roles. Each value is a comma-separated list, unless it is the exact name of a role.
+func rolesFlag(ctx context.Context, cmd *cli.Command) ([]string, error) {
+	values := cmdline.FlagValues(cmd, "roles")
+	if slices.Equal(values, cmd.StringSlice("roles")) { // nothing was split or trimmed
+		return values, nil
+	}
+	var list struct{ Roles []client.Role }
+	if _, err := accessRequest(ctx, cmd, http.MethodGet, "roles", nil, &list); err != nil {
+		return nil, err
+	}
+	var roles []string
+	for _, value := range values {
+		names := cmdline.SplitList(value)
+		if slices.ContainsFunc(list.Roles, func(r client.Role) bool { return r.Name == value }) {
+			names = []string{value}
+		}
+		for _, name := range names {
+			if !slices.Contains(roles, name) {
+				roles = append(roles, name)
+			}
+		}
+	}
+	return roles, nil
+}
+
 func userGet(ctx context.Context, cmd *cli.Command) error {
-	name, err := userArgument(cmd)
+	name, err := userArgument(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -211,7 +256,7 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 }
 
 func userList(ctx context.Context, cmd *cli.Command) error {
-	var list struct{ Users []client.User }
+	var list userListing
 	raw, err := accessRequest(ctx, cmd, http.MethodGet, "users", nil, &list)
 	if err != nil {
 		return err

@@ -55,7 +55,11 @@ interface Role {
 
 const accessLabels: Record<Access, string> = { read: "read", write: "write", readwrite: "read and write" };
 
-const authPath = (collection: string, name: string) => `/v2/auth/${collection}/${encodeURIComponent(name)}`;
+/** Returns the text for a user or role. HTML would hide the difference between names such as "app" and "app ". */
+const shown = (name: string): string => display(encode(name)).replace(/^ | $| (?= )/g, "\\x20");
+
+/** Returns the arguments of a command for names, which may begin with a dash. */
+const operands = (...names: string[]): string[] => (names.some((name) => name.startsWith("-")) ? ["--", ...names] : names);
 
 async function loadRoles(signal: AbortSignal): Promise<Role[]> {
   type V2Role = { role: string; permissions: { kv: { read: string[] | null; write: string[] | null } } };
@@ -85,7 +89,7 @@ async function loadRoles(signal: AbortSignal): Promise<Role[]> {
 function changeGrant(verb: "grant" | "revoke", role: string, { space, path, access, range }: Grant) {
   if (space === "v2") {
     const kv = { read: access === "write" ? [] : [path], write: access === "read" ? [] : [path] };
-    return request("PUT", authPath("roles", role), { json: { role, [verb]: { kv } } });
+    return request("PUT", "/v2/auth/roles", { json: { role, [verb]: { kv } } }); // a path cannot express every name
   }
   if (verb === "revoke") return callV3("/auth/role/revoke", { role, ...range });
   const key = encode(path.replace(/\*$/, ""));
@@ -97,9 +101,10 @@ function useGrantCommand(verb: "grant" | "revoke", role: string, { space, path, 
   const { holdfast, etcdctl } = useCommands();
   // A path cannot express every range, or a key that contains "*" or unusual bytes.
   const target = range && spaces.v3.targetOf({ ...range, read: true, write: true });
+  const flags = ["--path", path || "KEY", `--${access}`];
   return range && (!target || /[^!-~]|[*\\]/.test(target.key))
-    ? etcdctl("v3", "role", "revoke-permission", encode(role), atob(range.key), ...(range.range_end ? [atob(range.range_end)] : []))
-    : holdfast(...apiFlags(space), "role", verb, role, "--path", path || "KEY", `--${access}`);
+    ? etcdctl("v3", "role", "revoke-permission", ...operands(encode(role), atob(range.key), ...(range.range_end ? [atob(range.range_end)] : [])))
+    : holdfast(...apiFlags(space), "role", verb, ...(role.startsWith("-") ? [...flags, "--", role] : [role, ...flags]));
 }
 
 export function AccessSection() {
@@ -198,16 +203,16 @@ function Users({ users, roles }: { users: User[]; roles: Role[] }) {
   const rows = users.map((user) => ({
     key: user.user,
     cells: [
-      <strong>{user.user}</strong>,
-      <div class="chips">{user.roles?.map(({ role }) => <Badge>{role}</Badge>) ?? <span class="muted">None</span>}</div>,
+      <strong>{shown(user.user)}</strong>,
+      <div class="chips">{user.roles?.map(({ role }) => <Badge>{shown(role)}</Badge>) ?? <span class="muted">None</span>}</div>,
       <>
-        <DialogButton label={`Edit user ${user.user}`} dialog={(props) => <EditUser {...props} user={user} roles={roles} />}>
+        <DialogButton label={`Edit user ${shown(user.user)}`} dialog={(props) => <EditUser {...props} user={user} roles={roles} />}>
           Edit
         </DialogButton>
         <Confirm
           action="Remove"
-          title={`Remove user ${user.user}`}
-          words={["user", "remove", user.user]}
+          title={`Remove user ${shown(user.user)}`}
+          words={["user", "remove", ...operands(user.user)]}
           run={() => callV3("/auth/user/delete", { name: user.user })}
         >
           The user loses access immediately, and the tokens that the user created are revoked.
@@ -236,20 +241,21 @@ function EditUser({ user, roles, onClose }: DialogProps & { user?: User; roles: 
     if (!user && added !== name) await callV3("/auth/user/add", { name, password });
     setAdded(name);
     const json = { user: name, password: user && password, grant, revoke };
-    if (json.password || grant.length + revoke.length > 0) await request("PUT", authPath("users", name), { json });
+    if (json.password || grant.length + revoke.length > 0) await request("PUT", "/v2/auth/users", { json });
   };
-  // --roles would split a name at its commas.
-  const roleCommand = (verb: string, role: string) =>
-    role.includes(",") ? etcdctl("v3", "user", `${verb}-role`, encode(name), encode(role)) : holdfast("user", verb, name || "USER", "--roles", role);
+  const roleCommand = (verb: string, role: string) => holdfast("user", verb, ...operands(name || "USER", role));
+  // "user add" would take the text after a colon for the password.
+  const addsWithEtcdctl = !user && name.includes(":");
   const commands = [
-    (!user || password) && holdfast("user", user ? "passwd" : "add", name || "USER"),
+    addsWithEtcdctl && etcdctl("v3", "user", "add", "--no-password", ...operands(encode(name))),
+    (!user || password) && holdfast("user", user || addsWithEtcdctl ? "passwd" : "add", ...operands(name || "USER")),
     ...grant.map((role) => roleCommand("grant", role)),
     ...revoke.map((role) => roleCommand("revoke", role)),
   ];
   const secret = { type: "password", autocomplete: "new-password", required: !user } as const;
   return (
     <Dialog
-      title={user ? `Edit user ${name}` : "Add a user"}
+      title={user ? `Edit user ${shown(name)}` : "Add a user"}
       action={user ? "Save" : "Add user"}
       command={commands.filter(Boolean).join("\n")}
       onSubmit={save}
@@ -265,7 +271,7 @@ function EditUser({ user, roles, onClose }: DialogProps & { user?: User; roles: 
           const toggle = () => setChosen(chosen.includes(role) ? chosen.filter((other) => other !== role) : [...chosen, role]);
           return (
             <label key={role}>
-              <input type="checkbox" checked={fixed || chosen.includes(role)} disabled={fixed} onChange={toggle} /> {role}
+              <input type="checkbox" checked={fixed || chosen.includes(role)} disabled={fixed} onChange={toggle} /> {shown(role)}
             </label>
           );
         })}
@@ -281,7 +287,7 @@ function Roles({ roles }: { roles: Role[] }) {
       name === "root"
         ? [<strong>root</strong>, <span class="muted">Full access (built in)</span>, null]
         : [
-            <strong>{name}</strong>,
+            <strong>{shown(name)}</strong>,
             <div class="chips">
               {grants.length === 0 && <span class="muted">None</span>}
               {grants.map((grant) => (
@@ -289,10 +295,15 @@ function Roles({ roles }: { roles: Role[] }) {
               ))}
             </div>,
             <>
-              <DialogButton label={`Grant a permission to ${name}`} dialog={(props) => <AddGrant {...props} role={name} />}>
+              <DialogButton label={`Grant a permission to ${shown(name)}`} dialog={(props) => <AddGrant {...props} role={name} />}>
                 Grant
               </DialogButton>
-              <Confirm action="Remove" title={`Remove role ${name}`} words={["role", "remove", name]} run={() => callV3("/auth/role/delete", { role: name })}>
+              <Confirm
+                action="Remove"
+                title={`Remove role ${shown(name)}`}
+                words={["role", "remove", ...operands(name)]}
+                run={() => callV3("/auth/role/delete", { role: name })}
+              >
                 All users lose this role, and its tokens are revoked.
               </Confirm>
             </>,
@@ -310,14 +321,14 @@ function GrantChip({ role, grant }: { role: string; grant: Grant }) {
   const dialog = (props: DialogProps) => (
     <Dialog {...props} title="Revoke this permission?" action="Revoke" destructive command={command} onSubmit={() => changeGrant("revoke", role, grant)}>
       <p>
-        The role {role} will no longer allow clients to {accessLabels[grant.access]} the {grant.space} keys <code>{grant.path}</code>.
+        The role {shown(role)} will no longer allow clients to {accessLabels[grant.access]} the {grant.space} keys <code>{grant.path}</code>.
       </p>
     </Dialog>
   );
   return (
     <div class="chip">
       {grant.space} <code>{grant.path}</code> {accessLabels[grant.access]}
-      <DialogButton class="quiet" label={`Revoke ${grant.space} ${grant.path} from ${role}`} dialog={dialog}>
+      <DialogButton class="quiet" label={`Revoke ${grant.space} ${grant.path} from ${shown(role)}`} dialog={dialog}>
         <Icon name="close" />
       </DialogButton>
     </div>
@@ -326,7 +337,7 @@ function GrantChip({ role, grant }: { role: string; grant: Grant }) {
 
 function AddRole({ onClose }: DialogProps) {
   const [{ name }, bind] = useFields({ name: "" });
-  const command = useCommands().holdfast("role", "add", name || "ROLE");
+  const command = useCommands().holdfast("role", "add", ...operands(name || "ROLE"));
   return (
     <Dialog title="Add a role" action="Add role" command={command} onSubmit={() => callV3("/auth/role/add", { name })} onClose={onClose}>
       <Field label="Name" required {...bind("name")} />
@@ -339,7 +350,13 @@ function AddGrant({ role, onClose }: DialogProps & { role: string }) {
   const grant = fields as Grant;
   const command = useGrantCommand("grant", role, grant);
   return (
-    <Dialog title={`Grant a permission to ${role}`} action="Grant" command={command} onSubmit={() => changeGrant("grant", role, grant)} onClose={onClose}>
+    <Dialog
+      title={`Grant a permission to ${shown(role)}`}
+      action="Grant"
+      command={command}
+      onSubmit={() => changeGrant("grant", role, grant)}
+      onClose={onClose}
+    >
       <Select
         label="Key space"
         options={[
@@ -367,10 +384,15 @@ function Tokens({ tokens, roles }: { tokens: Token[]; roles: Role[] }) {
     key: id,
     cells: [
       <code>{id}</code>,
-      <Badge>{role}</Badge>,
+      <Badge>{shown(role)}</Badge>,
       expires ? <Time at={expires} /> : "Never",
-      creator ?? "–",
-      <Confirm action="Revoke" title={`Revoke token ${id}`} words={["token", "revoke", id]} run={() => request("DELETE", authPath("tokens", id))}>
+      creator ? shown(creator) : "–",
+      <Confirm
+        action="Revoke"
+        title={`Revoke token ${id}`}
+        words={["token", "revoke", id]}
+        run={() => request("DELETE", `/v2/auth/tokens/${encodeURIComponent(id)}`)}
+      >
         Clients that use this token lose access immediately.
       </Confirm>,
     ],
@@ -389,7 +411,12 @@ function Tokens({ tokens, roles }: { tokens: Token[]; roles: Role[] }) {
 function CreateToken({ roles, onClose }: DialogProps & { roles: Role[] }) {
   const [{ role, days }, bind] = useFields({ role: roles.find(({ name }) => name !== "root")?.name ?? "root", days: "30" });
   const [secret, setSecret] = useState("");
-  const command = useCommands().holdfast("token", "create", "--role", role, ...(days ? ["--ttl", `${days}d`] : []));
+  const command = useCommands().holdfast(
+    "token",
+    "create",
+    ...(role.startsWith("-") ? [`--role=${role}`] : ["--role", role]),
+    ...(days ? ["--ttl", `${days}d`] : []),
+  );
   const create = async () => {
     setSecret((await request<{ token: string }>("POST", "/v2/auth/tokens", { json: { role, ttl: Number(days) * 86400 } })).token);
     return "keep open";
@@ -401,7 +428,7 @@ function CreateToken({ roles, onClose }: DialogProps & { roles: Role[] }) {
     </Dialog>
   ) : (
     <Dialog title="Create a token" action="Create token" command={command} onSubmit={create} onClose={onClose}>
-      <Select label="Role" options={roles.map(({ name }) => [name, name])} {...bind("role")} />
+      <Select label="Role" options={roles.map(({ name }) => [name, shown(name)])} {...bind("role")} />
       <Field label="Lifetime in days" inputMode="numeric" pattern="[1-9][0-9]{0,3}" hint="Leave it empty for a token that never expires." {...bind("days")} />
     </Dialog>
   );

@@ -518,6 +518,34 @@ test("members are added, removed and made leader", async () => {
 
 const logIn = (name, password) => submit("Log in", { "User name": name, Password: password });
 
+test("users and roles are changed by their exact names", async () => {
+  const names = ["team", "team/", "..", "-team "];
+  for (const name of names) {
+    await api("POST", "/v3/auth/role/add", { name });
+    await api("POST", "/v3/auth/user/add", { name });
+  }
+  await open("operations/access");
+  for (const name of names.slice(1)) {
+    const label = name.replace(/ $/, "\\x20");
+    await button(`Grant a permission to ${label}`).click();
+    await submit("Grant", { Keys: "/team/*" });
+    await button(`Edit user ${label}`).click();
+    await dialog().getByLabel(label, { exact: true }).check();
+    await submit("Save", { Password: "team-example", "Repeat the password": "team-example" });
+    const { users } = await api("GET", "/v2/auth/users");
+    const granted = users.flatMap(({ user, roles = [] }) => roles.map(({ role, permissions }) => [user, role, permissions.kv.read]));
+    assert.deepEqual(granted, [[name, name, ["/team/*"]]]);
+    await button(`Remove role ${label}`).click();
+    await submit("Remove");
+    await button(`Remove user ${label}`).click();
+    await runCopied("Copy command");
+    await submit("Cancel");
+  }
+  assert.deepEqual((await api("POST", "/v3/auth/user/list", {})).users, ["team"]);
+  await api("DELETE", "/v2/auth/users/team");
+  await api("DELETE", "/v2/auth/roles/team");
+});
+
 test("a read-only user logs in", async () => {
   await putV2("/private/key", "secret");
   await open("operations/access");
