@@ -132,6 +132,10 @@ func (k Keys) IDs() (ids []string) {
 // Equal reports whether both values have the same keys in the same order.
 func (k Keys) Equal(other Keys) bool { return slices.Equal(k.lines, other.lines) }
 
+// Encrypt returns a writer that encrypts to out with the first key. The output is complete when the writer is closed. The keys
+// must not be zero.
+func (k Keys) Encrypt(out io.Writer) (io.WriteCloser, error) { return age.Encrypt(out, k.recipient) }
+
 // Decrypt returns the contents of a snapshot or a log file, which must be encrypted if and only if there are keys. Its errors,
 // and those of the reader, are a [KeyError], wrap ErrDamaged, or come from in or ctx.
 func (k Keys) Decrypt(ctx context.Context, in io.Reader) (io.Reader, error) {
@@ -228,7 +232,7 @@ func (s keyedStorage) Create(ctx context.Context, name string, write func(io.Wri
 		return s.Storage.Create(ctx, name, write)
 	}
 	return s.Storage.Create(ctx, name, func(w io.Writer) error {
-		plain, err := age.Encrypt(w, keys.recipient)
+		plain, err := keys.Encrypt(w)
 		if err != nil {
 			return err
 		}

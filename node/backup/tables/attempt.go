@@ -75,7 +75,7 @@ func (a *attempt) discard(ctx context.Context, storage backup.Storage) error {
 	if err := storage.Remove(ctx, backup.TemporaryName(a.Writer)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	for _, suffix := range []string{shardSuffix, metadataSuffix} {
+	for _, suffix := range []string{ShardSuffix, metadataSuffix} {
 		files, err := backup.FindAll(ctx, storage, "-"+a.fileID()+suffix, false /* recursive */)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ func parentLocation(location, name string) string {
 // backupBytes returns the size of the table backups under the allowed directory that contains d, because each backup may
 // have a subdirectory of its own.
 func backupBytes(ctx context.Context, d *backup.Directory) (bytes int64) {
-	shards, _ := backup.FindAll(ctx, d.Root(), shardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
+	shards, _ := backup.FindAll(ctx, d.Root(), ShardSuffix, true /* recursive */) // an incomplete count must not prevent a backup
 	for _, shard := range shards {
 		bytes += shard.Size
 	}

@@ -38,8 +38,10 @@ const (
 
 	manifestSuffix = "-cluster-metadata.json"
 	metadataSuffix = "-metadata.json"
-	shardSuffix    = ".tar.zst"
 )
+
+// ShardSuffix ends the name of each file that holds keys and values.
+const ShardSuffix = ".tar.zst"
 
 // Manifest describes a backup. It is the last file that is written.
 type Manifest struct {
@@ -129,7 +131,7 @@ func tableFile(prefix, table, fileID, suffix string) string {
 func metadataName(table, part string) string { return tableFile("", table, part, metadataSuffix) }
 
 func shardName(number int, table, part string) string {
-	return tableFile("shard-"+strconv.Itoa(number)+"-", table, part, shardSuffix)
+	return tableFile("shard-"+strconv.Itoa(number)+"-", table, part, ShardSuffix)
 }
 
 // checkID returns an error if id cannot be used in a file name.

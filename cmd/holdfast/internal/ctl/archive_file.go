@@ -38,7 +38,7 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 		return nil, cmd.Root().Writer, err
 	}
 	if location.Bucket != "" {
-		out, err = createUpload(ctx, location)
+		out, err = createUpload(ctx, cmd, location)
 	} else {
 		out, err = createAtomicFile(location.Path)
 	}
@@ -63,17 +63,34 @@ type uploadedOutput struct {
 	put  func() error
 }
 
-// createUpload returns an output that writes to an empty temporary file, and uploads that file on commit.
-func createUpload(ctx context.Context, to bucket.Location) (*uploadedOutput, error) {
+// createUpload returns an output that writes to an empty temporary file, and uploads that file on commit. If the command has a
+// key, the file is encrypted.
+func createUpload(ctx context.Context, cmd *cli.Command, to bucket.Location) (*uploadedOutput, error) {
+	keys, err := snapshotKeys(cmd)
+	if err != nil {
+		return nil, err
+	}
 	file, err := copyToTemporary(strings.NewReader(""))
 	if err != nil {
 		return nil, err
 	}
+	var w io.Writer = file
+	flush := func() error { return nil }
+	if hasSnapshotKey(cmd) {
+		encrypter, err := keys.Encrypt(file)
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("encrypt: %w", err), file.Close())
+		}
+		w, flush = encrypter, encrypter.Close
+	}
 	put := func() error {
+		if err := flush(); err != nil {
+			return fmt.Errorf("encrypt: %w", err)
+		}
 		content := io.NewSectionReader(file, 0, math.MaxInt64) // the whole file, regardless of the write offset
 		return bucket.Secret(bucket.Environment).Put(ctx, to.Bucket, to.Path, content)
 	}
-	return &uploadedOutput{streamedOutput: streamedOutput{w: file}, file: file, put: put}, nil
+	return &uploadedOutput{streamedOutput: streamedOutput{w: w}, file: file, put: put}, nil
 }
 
 func (u *uploadedOutput) commit() error { return u.put() }
@@ -94,10 +111,15 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 	return copyToTemporary(object)
 }
 
+// bucketOf returns the bucket of an S3 URL, and "" for any other name.
+func bucketOf(name string) string {
+	location, _ := bucket.ParseLocation(name) // an invalid name is reported when it is opened
+	return location.Bucket
+}
+
 // fileAdvice returns advice if name is a local file, and a hint about AWS settings if name is an S3 URL.
 func fileAdvice(name, advice string) string {
-	location, _ := bucket.ParseLocation(name) // the caller is already reporting an error
-	if location.Bucket != "" {
+	if bucketOf(name) != "" {
 		return "check the URL and your AWS settings (see docs/guides/backup.md)"
 	}
 	return advice

@@ -40,9 +40,10 @@ func snapshotCommand() *cli.Command {
 			{
 				Name: "save", Usage: "save a snapshot of the store, or of any moment in its backup",
 				ArgsUsage: "FILE",
-				Description: "The snapshot contains all keys and values, and is readable only by its owner. It is not encrypted.\n" +
+				Description: "The snapshot contains all keys and values, and is readable only by its owner.\n" +
 					"An existing FILE is replaced only after the new snapshot has been verified and synced to disk.\n\n" +
 					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
+					"Only a file in a bucket is encrypted, with the first key in --snapshot-key-file.\n" +
 					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.\n\n" +
 					"With --from, the snapshot is rebuilt from the files in a cluster's --snapshot-location, and no\n" +
 					"cluster is needed. Use it with \"holdfast snapshot restore\" or \"holdfast import\". It is never later\n" +
@@ -57,7 +58,7 @@ func snapshotCommand() *cli.Command {
 						Local: true,
 					},
 				),
-				Action: bySource(snapshotSave, snapshotRebuild, "at", keyFileFlagName),
+				Action: bySource(snapshotSave, snapshotRebuild, "at"),
 			},
 			{
 				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",
@@ -97,10 +98,14 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if err := checkSaveKey(ctx, cmd, c, args[0]); err != nil {
+		return err
+	}
 	// Create the file first, to avoid requesting a snapshot that cannot be saved.
 	file, messages, err := createArchive(ctx, cmd, args[0])
 	if err != nil {
-		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
+		return commandError("snapshot save", args[0], err,
+			keyAdvice(cmd, err, fileAdvice(args[0], "specify a file in a writable directory")))
 	}
 	defer file.discard()
 	var received byteCounter
@@ -122,7 +127,7 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 			fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 	stopProgress()
-	noteUnencrypted(cmd)
+	noteUnencrypted(cmd, args[0])
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(messages, struct {
 			archive.Meta

@@ -15,7 +15,9 @@ import (
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
+	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/node/backup/archive"
 	"holdfast/node/backup/replay"
@@ -29,7 +31,7 @@ const keyFileFlagName = "snapshot-key-file"
 func keyFileFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name:      keyFileFlagName,
-		Usage:     "`FILE` containing the keys that decrypt the backup",
+		Usage:     "`FILE` containing the keys of an encrypted backup",
 		Sources:   cli.EnvVars(cmdline.EnvName(keyFileFlagName)),
 		TakesFile: true,
 		Local:     true,
@@ -87,7 +89,7 @@ func openVerified(ctx context.Context, cmd *cli.Command, name string) (*os.File,
 
 // openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file must
 // be encrypted if it is in a bucket or is named like a scheduled snapshot. Other files need not be, because "snapshot save" does
-// not encrypt its output.
+// not encrypt local files.
 func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
 	keys, err := snapshotKeys(cmd)
 	if err != nil {
@@ -101,7 +103,7 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	_, _ = file.ReadAt(start, 0) // an error recurs at the next read
 	_, isScheduled := replay.ParseSnapshot(path.Base(name))
 	location, _ := bucket.ParseLocation(name) // the file has been opened
-	hasKey := cmd.String(keyFileFlagName) != ""
+	hasKey := hasSnapshotKey(cmd)
 	switch {
 	case string(start) == archive.EncryptedPrefix || hasKey && isScheduled: // Decrypt distinguishes plaintext from damage
 	case !hasKey:
@@ -118,7 +120,7 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 		return nil, err
 	}
 	if !isScheduled && location.Bucket != "" {
-		cmdline.Warn(cmd, "members do not use names like %s, so this file may be a copy of any of their snapshots",
+		cmdline.Warn(cmd, "members do not use names like %s, so this file may be a copy of any snapshot that has the same key",
 			printableKey(path.Base(name)))
 	}
 	decrypted, err := copyToTemporary(plain)
@@ -129,11 +131,43 @@ func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File
 	return decrypted, err
 }
 
-// noteUnencrypted reports that the key, if there is one, does not apply to the output of "snapshot save".
-func noteUnencrypted(cmd *cli.Command) {
-	if cmd.String(keyFileFlagName) != "" {
+// hasSnapshotKey reports whether a key file is specified.
+func hasSnapshotKey(cmd *cli.Command) bool { return cmd.String(keyFileFlagName) != "" }
+
+// noteUnencrypted reports that the key, if there is one, does not apply to a file that "snapshot save" has written locally.
+func noteUnencrypted(cmd *cli.Command, name string) {
+	if hasSnapshotKey(cmd) && bucketOf(name) == "" {
 		cmdline.Note(cmd, "Unlike the continuous backup, the saved snapshot is not encrypted.")
 	}
+}
+
+// checkSaveKey checks that "snapshot save" neither ignores the key on its command line, nor puts an unencrypted snapshot into the
+// bucket of the cluster's encrypted backup.
+func checkSaveKey(ctx context.Context, cmd *cli.Command, c *client.Client, name string) error {
+	location, err := parseFile(name)
+	if err != nil {
+		return commandError("snapshot save", name, err, fileAdvice(name, "specify a file in a writable directory"))
+	}
+	destination := location.Bucket
+	if destination == "" && cmdline.HasFlag(cmd, keyFileFlagName) {
+		return program.Usage(cmd, "--%s requires --from LOCATION or a FILE in a bucket, because other files are not encrypted", keyFileFlagName)
+	}
+	if destination == "" || hasSnapshotKey(cmd) {
+		return nil
+	}
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
+	defer cancel()
+	list, err := decodeResponse[inspect.Snapshots](c.GetLong(ctx, "/v1/scheduled-snapshots", nil))
+	if err != nil {
+		return commandError("snapshot save", name, fmt.Errorf("cannot check whether the cluster encrypts this bucket: %w", err),
+			"nothing was saved; try again, specify --"+keyFileFlagName+", or save to a local file")
+	}
+	encrypts := slices.ContainsFunc(list.Members, func(m inspect.BackupMember) bool { return m.Encrypted })
+	if encrypts && list.Schedule != nil && bucketOf(list.Schedule.Location) == destination {
+		return commandError("snapshot save", name, errors.New("the cluster encrypts its backup in this bucket, but no key was specified"),
+			keyAdvice(cmd, replay.ErrNoKey, ""))
+	}
+	return nil
 }
 
 // fileEncryption describes the newest file of a lineage. Encrypted is nil if that file cannot be read, and Key is empty if no

@@ -72,7 +72,7 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 
-	noteUnencrypted(cmd)
+	noteUnencrypted(cmd, args[0])
 	if result.Point.Revision < target.Revision {
 		cmdline.Warn(cmd, "the snapshot has revision %d, because the next log entry advanced the store past revision %d in one step; "+
 			"that entry holds concurrent writes or a restore, and cannot be split", result.Point.Revision, target.Revision)

@@ -100,7 +100,7 @@ func nodeConfig(o *Options, env environment) node.Config {
 		},
 		Revision:     program.Revision(),
 		Secrets:      secrets,
-		Backups:      backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve)},
+		Backups:      backup.Locations{Dirs: o.BackupDirs, S3: tableBuckets{buckets: bucket.Secret(secrets.Resolve), keyFile: o.SnapshotKeyFile}},
 		Schedule:     scheduleConfig(o, secrets, env.log),
 		Checks:       bootstrapConfig(o),
 		V3Limits:     v3Limits,
