@@ -97,7 +97,8 @@ func appliedIndex(file io.ReaderAt, size int64) (index uint64) {
 }
 
 // migrationCommands returns the steps that move the cluster with these members to Holdfast, as run on the member self.
-// They contain no "&&", which a JSON log would escape.
+// etcd's data is moved only after a successful restore, because a node would otherwise start empty. The commands use
+// "set -e" instead of "&&", which a JSON log would escape.
 func migrationCommands(dir string, self uint64, members []kernel.Member) string {
 	own := kernel.Member{Name: "NAME", PeerURLs: []string{"PEER_URL"}}
 	var list []string
@@ -118,7 +119,7 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
 		dir = absolute
 	}
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: 'mv %[2]s/member %[2]s/member.etcd' and 'holdfast snapshot restore backup.db --data-dir %[2]s --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/guides/migration.md",
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: '(set -e; holdfast snapshot restore backup.db --data-dir %[2]s/converted --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s; mv %[2]s/member %[2]s/member.etcd; mv %[2]s/converted/member %[2]s/member; rm -r %[2]s/converted)'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/guides/migration.md",
 		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
 		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
 }

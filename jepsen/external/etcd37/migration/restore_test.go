@@ -166,7 +166,6 @@ func TestUsedDirectoryIsRejected(t *testing.T) {
 				require.NoError(t, etcd.KillAll())
 				for _, own := range commands {
 					paste(own[1])
-					paste(own[2])
 				}
 				start(t, holdfast)
 				require.Equal(t, want.keys, readStore(t, holdfast.URLs()[0]).keys)
@@ -189,7 +188,7 @@ func rotateLog(t *testing.T, m *process.Node) {
 	require.Len(t, files, 2)
 }
 
-// requireRejected checks that m exits without changing its directory, and returns the three commands that it suggests.
+// requireRejected checks that m exits without changing its directory, and returns the two commands that it suggests.
 func requireRejected(t *testing.T, m *process.Node) (commands []string) {
 	before := checksums(t, m.DataDir)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -201,7 +200,7 @@ func requireRejected(t *testing.T, m *process.Node) (commands []string) {
 	for _, match := range regexp.MustCompile(` '([^']+)'`).FindAllStringSubmatch(string(output), -1) {
 		commands = append(commands, match[1])
 	}
-	require.Len(t, commands, 3, "%s", output)
+	require.Len(t, commands, 2, "%s", output)
 	return commands
 }
 
