@@ -72,6 +72,11 @@ func (p *optionParser) tlsOptions(o *Options) {
 		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
 	}
 	if o.CertificateUsers && !usesTLS {
+		// etcd accepts this, so a static member does too. A server with data keeps serving the clients that it has.
+		if o.Mode == node.ModeServer && !hasData(o.DataDir) {
+			p.fail("client-cert-auth", "no listener uses TLS, so clients could connect without a certificate",
+				"use https:// in --listen-client-urls, or remove this setting")
+		}
 		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
 	listenURLs := slices.Concat(o.ListenClientURLs, o.ListenOpsURLs)
