@@ -63,11 +63,11 @@ const maxResponseBytes = 8 << 20
 // retryTransport makes the minio library's retries safe, and extends them to truncated responses.
 //
 // A failed request returns only after net/http has closed the request body, because the library resends the body from
-// the same buffer. Responses other than object downloads are read in full, so that a truncated response is reported
+// the same buffer. Responses other than large downloads are read in full, so that a truncated response is reported
 // as a failed request.
 type retryTransport struct{ *http.Transport }
 
-// RoundTrip implements http.RoundTripper. Except for object downloads, it buffers the response and waits until the
+// RoundTrip implements http.RoundTripper. Except for large downloads, it buffers the response and waits until the
 // request body has been closed, so that the caller can safely retry.
 func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	awaitBodyClosed := func() {}
@@ -79,12 +79,11 @@ func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		awaitBodyClosed = func() { <-body.closed }
 	}
 	response, err := t.Transport.RoundTrip(r)
-	isDownload := r.Method == http.MethodGet && !r.URL.Query().Has("list-type")
 	if err != nil {
 		awaitBodyClosed()
 		return nil, err
 	}
-	if isDownload && response.StatusCode < http.StatusMultipleChoices {
+	if isObjectContent(r, response) {
 		return response, nil
 	}
 
@@ -92,6 +91,9 @@ func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	err = errors.Join(readErr, response.Body.Close())
 	awaitBodyClosed()
+	if err == nil {
+		err = checkSuccess(r, response, content)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,59 @@
+package bucket
+
+import (
+	"bytes"
+	"encoding/xml"
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+// maxErrorBytes is the maximum size of a download that is checked for being an error document.
+const maxErrorBytes = 4 << 10
+
+// isListing reports whether a request lists objects.
+func isListing(r *http.Request) bool { return r.URL.Query().Has("list-type") }
+
+// isObjectContent reports whether a response is a download that is too large to be an error document.
+func isObjectContent(r *http.Request, response *http.Response) bool {
+	if r.Method != http.MethodGet || isListing(r) || response.StatusCode >= http.StatusMultipleChoices {
+		return false
+	}
+	return response.StatusCode != http.StatusOK || response.ContentLength < 0 || response.ContentLength > maxErrorBytes
+}
+
+// checkSuccess checks the content of a response that has status 200. S3 sends that status before it knows the result, and a
+// proxy may send it with its own page. The minio library would take either for an empty listing or a completed write.
+//
+// An error document gets status 500, so that the library retries the request and reports the service's message.
+func checkSuccess(r *http.Request, response *http.Response, content []byte) error {
+	if response.StatusCode != http.StatusOK {
+		return nil
+	}
+	switch root := rootElement(content); {
+	case root == "Error":
+		response.StatusCode = http.StatusInternalServerError
+	case isListing(r) && !strings.HasPrefix(root, "List"): // services differ in the rest of the name
+		return fmt.Errorf("the response is not a listing of objects, but begins with %.40q", content)
+	}
+	return nil
+}
+
+// rootElement returns the name of the first element of an XML document, or "" if content is not XML.
+func rootElement(content []byte) string {
+	decoder := xml.NewDecoder(bytes.NewReader(content))
+	for {
+		token, err := decoder.Token()
+		if err != nil {
+			return ""
+		}
+		switch token := token.(type) {
+		case xml.StartElement:
+			return token.Name.Local
+		case xml.CharData:
+			if len(bytes.Trim(token, " \t\r\n\uFEFF")) > 0 {
+				return "" // for example, a JSON file whose strings contain XML
+			}
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package bucket
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"holdfast/node/backup"
+
+	"github.com/stretchr/testify/require"
+)
+
+// respondWith returns a fault that responds with status 200 and a body to the first attempts of the matching requests.
+func respondWith(body string, attempts int, matches func(*http.Request) bool) func(http.ResponseWriter, *http.Request, int) bool {
+	return func(w http.ResponseWriter, r *http.Request, number int) bool {
+		if number > attempts || !matches(r) {
+			return false
+		}
+		_, _ = io.Copy(io.Discard, r.Body) // the client reports a broken connection
+		w.Header().Set("ETag", `"1"`)
+		w.Header().Set("Last-Modified", "Sat, 01 Jan 2000 00:00:00 GMT")
+		_, _ = io.WriteString(w, body)
+		return true
+	}
+}
+
+func readObject(t *testing.T, st backup.Storage, name string) (string, error) {
+	file, err := st.Open(t.Context(), name)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	content, err := io.ReadAll(file)
+	return string(content), err
+}
+
+func TestErrorWithStatus200IsRetriedAndReported(t *testing.T) {
+	const document = `<?xml version="1.0" encoding="UTF-8"?>` + "\n\n  <Error><Code>InternalError</Code><Message>Try again.</Message></Error>"
+	hasMethod := func(method string) func(*http.Request) bool {
+		return func(r *http.Request) bool { return r.Method == method }
+	}
+	create := func(size int) func(*testing.T, backup.Storage) error {
+		return func(t *testing.T, st backup.Storage) error {
+			err := st.Create(t.Context(), "new", writing(make([]byte, size)))
+			if err == nil {
+				content, err := readObject(t, st, "new")
+				require.NoError(t, err)
+				require.Len(t, content, size)
+			}
+			return err
+		}
+	}
+	for name, test := range map[string]struct {
+		matches func(*http.Request) bool
+		run     func(*testing.T, backup.Storage) error
+	}{
+		"listing": {matches: isListing, run: func(t *testing.T, st backup.Storage) error {
+			found, err := backup.FindAll(t.Context(), st, "", false)
+			require.True(t, err != nil || len(found) == 1, "found %v", found)
+			return err
+		}},
+		"download": {matches: hasMethod(http.MethodGet), run: func(t *testing.T, st backup.Storage) error {
+			content, err := readObject(t, st, "old")
+			require.True(t, err != nil || content == "content", "read %q", content)
+			return err
+		}},
+		"upload":        {matches: hasMethod(http.MethodPut), run: create(1)},
+		"part":          {matches: hasMethod(http.MethodPut), run: create(partBytes + 1)},
+		"start and end": {matches: hasMethod(http.MethodPost), run: create(partBytes + 1)},
+		"deletion": {matches: hasMethod(http.MethodDelete), run: func(t *testing.T, st backup.Storage) error {
+			return st.Remove(t.Context(), "old")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newService(t)
+				st := s.mustOpen(t, "")
+				require.NoError(t, st.Create(t.Context(), "old", writing([]byte("content"))))
+				s.setFault(respondWith(document, maxAttempts, test.matches))
+				require.ErrorContains(t, test.run(t, st), "Try again.")
+				s.setFault(respondWith(document, 1, test.matches))
+				require.NoError(t, test.run(t, st))
+			})
+		})
+	}
+}
+
+func TestListingMustBeOne(t *testing.T) {
+	for body, isValid := range map[string]bool{
+		"<html><body>Sign in to continue</body></html>": false,
+		"{}":                           false,
+		"":                             false,
+		"<ListBucketResult/>":          true,
+		"\uFEFF <ListBucketResultV2/>": true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			s.setFault(respondWith(body, maxAttempts, isListing))
+			_, err := backup.FindAll(t.Context(), s.mustOpen(t, ""), "", false)
+			if isValid {
+				require.NoError(t, err, body)
+			} else {
+				require.ErrorContains(t, err, "not a listing", body)
+			}
+		})
+	}
+}
+
+func TestObjectThatMentionsErrorIsContent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := newService(t).mustOpen(t, "")
+		for name, want := range map[string]string{
+			"Error": `{"value":"<Error><Code>InternalError</Code></Error>"}`,
+			"empty": "",
+			"large": "<Error>" + strings.Repeat(" ", maxErrorBytes),
+		} {
+			require.NoError(t, st.Create(t.Context(), name, writing([]byte(want))))
+			content, err := readObject(t, st, name)
+			require.NoError(t, err)
+			require.Equal(t, want, content)
+		}
+		found, err := backup.FindAll(t.Context(), st, "", false)
+		require.NoError(t, err)
+		require.Len(t, found, 3)
+	})
+}
