@@ -196,6 +196,11 @@ func TestCheckNoBackup(t *testing.T) {
 			require.NoError(t, os.Remove(snapshot))
 		}
 		require.ErrorContains(t, check(), "holds the backup of an earlier cluster", "the log files remain")
+		c.remove("log-*/*")
+		require.NoError(t, check(), "an empty directory for log files")
+		require.NoError(t, os.RemoveAll(c.dir))
+		require.NoError(t, check(), "a missing directory")
+		require.NoDirExists(t, c.dir)
 	})
 }
 
@@ -247,7 +252,8 @@ func TestOneMemberListsLongLogOfBucket(t *testing.T) {
 		require.Len(t, saved.Lineages, 1)
 		assert.Equal(t, revision, saved.Lineages[0].End.Revision)
 		assert.Equal(t, saved.Lineages[0].Ranges, c.Nodes[1].Health().Backup.Ranges)
-		assert.EqualValues(t, 4, c.listings.Load(), "the snapshots of two members, and then the snapshots and the log of one")
+		assert.EqualValues(t, 5, c.listings.Load(),
+			"the snapshots of two members, the snapshots and the log of one, and the leader's check during that minute")
 	})
 }
 

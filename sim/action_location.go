@@ -179,6 +179,8 @@ func locationFault(n *nemesis, f *injection) (string, func()) {
 		return "writes to the snapshot location fail, but take effect later", l.executeLate
 	case fault.LostFile:
 		return l.loseFile(f), nil
+	case fault.Emptied:
+		return l.loseAllFiles(), nil
 	}
 	return "requests to the snapshot location fail", nil
 }
@@ -203,14 +205,34 @@ func (l *location) executeLate() {
 // executeUnnoticed makes a change that the leader need not notice before its next snapshot.
 func (l *location) executeUnnoticed(r objects.Request) {
 	l.checker.unnoticedAt = l.s.w.applied
+	l.executeFault(r)
+}
+
+func (l *location) executeFault(r objects.Request) {
+	l.checker.changedAt = l.s.w.applied
 	l.execute(r)
 	clear(l.checker.uploaded)
 }
 
-func (l *location) loseFile(f *injection) (effect string) {
+// ownFiles returns the sorted names of the cluster's files.
+func (l *location) ownFiles() []string {
 	lineage := l.checker.lineage()
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(l.files)), func(name string) bool { return !strings.Contains(name, lineage) })
-	if lineage == "" || len(names) == 0 {
+	isForeign := func(name string) bool { return lineage == "" || !strings.Contains(name, lineage) }
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.files)), isForeign)
+}
+
+// loseAllFiles empties the location, which the leader must notice even if no snapshot is due.
+func (l *location) loseAllFiles() (effect string) {
+	for _, name := range l.ownFiles() {
+		l.executeFault(objects.Request{Client: "a fault", Method: objects.Delete, Name: name})
+		effect = "the snapshot location is emptied"
+	}
+	return effect
+}
+
+func (l *location) loseFile(f *injection) (effect string) {
+	names := l.ownFiles()
+	if len(names) == 0 {
 		return ""
 	}
 	name := names[f.chance(0)%uint64(len(names))]

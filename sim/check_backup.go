@@ -35,8 +35,9 @@ type backupChecker struct {
 	newestBase replay.Point
 	lastRange  replay.Range
 
-	// unnoticedAt is the applied index when a fault last changed the files.
-	unnoticedAt uint64
+	// changedAt is the applied index when a fault last changed the files, and unnoticedAt when it did so in a way that the leader
+	// need not notice.
+	changedAt, unnoticedAt uint64
 	// calmFrom is the time from which nothing has hindered the uploads. term is the leader's term at the last poll.
 	calmFrom int64
 	term     uint64
@@ -124,7 +125,7 @@ func (c *backupChecker) checkContinues(r objects.Request) {
 
 // checkGap checks that a fault or a short Raft log explains a gap that the final verification has reported.
 func (c *backupChecker) checkGap(text string) {
-	if c.w.plan.KeepsLog() && c.w.installed == 0 && c.unnoticedAt == 0 {
+	if c.w.plan.KeepsLog() && c.w.installed == 0 && c.changedAt == 0 {
 		c.violate(anomaly.LostBackup, "the backup fails its verification, although the members have kept their logs: %s", text)
 	}
 }
@@ -225,11 +226,11 @@ func (c *backupChecker) isDisturbed() bool {
 
 // mayNeedBase reports whether the backup may have a gap that lasts until the next snapshot.
 func (c *backupChecker) mayNeedBase() bool {
-	return !c.w.plan.KeepsLog() || uint64(c.newestBase.Index) <= c.unnoticedAt || c.w.installed > c.recoverable()
+	return !c.w.plan.KeepsLog() || uint64(c.newestBase.Index) <= c.changedAt || c.w.installed > c.recoverable()
 }
 
 // awaitLastWrite is called when the clients have exited. Whatever the faults have done to the backup, it must catch up.
-// The exception is a lost file or a delayed upload, which a leader need not notice before its next snapshot.
+// The exception is a single lost file or a delayed upload, which a leader need not notice before its next snapshot.
 func (c *backupChecker) awaitLastWrite() {
 	w := c.w
 	applied := w.applied

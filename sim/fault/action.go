@@ -149,6 +149,7 @@ const (
 	LostResponses Variant = "lost-responses"
 	LateWrites    Variant = "late-writes" // uploads and deletions fail, but take effect when the fault ends
 	LostFile      Variant = "lost-file"   // deletes a snapshot or a log file
+	Emptied       Variant = "emptied"     // deletes all files of the cluster
 )
 
 // Variants of StaleLeader.

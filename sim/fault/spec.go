@@ -268,7 +268,7 @@ var specs = []Spec{
 	{
 		Action:   Location,
 		Class:    Degradation,
-		Variants: []Variant{Hang, Unreachable, Errors, LostResponses, LateWrites, LostFile},
+		Variants: []Variant{Hang, Unreachable, Errors, LostResponses, LateWrites, LostFile, Emptied},
 		Shortest: time.Second,
 		Longest:  8 * time.Second,
 		Needs:    SnapshotLocation,

@@ -20,7 +20,7 @@ const (
 )
 
 // monitorAccess checks that this member could continue the backup as the leader: at its start, about once per snapshot interval,
-// and when its keys have changed. The result is only reported. It returns when ctx is done.
+// when its keys have changed, and after another listing has failed. The result is only reported. It returns when ctx is done.
 func (s *Schedule) monitorAccess(ctx context.Context) {
 	var (
 		checkedAt   time.Time
@@ -34,7 +34,8 @@ func (s *Schedule) monitorAccess(ctx context.Context) {
 		}
 		pause = min(accessRetryPause, s.interval())
 		keys, err := s.keys()
-		if succeeded && err == nil && keys.Equal(checkedKeys) && time.Since(checkedAt) < s.interval() {
+		inDoubt := s.accessInDoubt.Swap(false)
+		if succeeded && !inDoubt && err == nil && keys.Equal(checkedKeys) && time.Since(checkedAt) < s.interval() {
 			continue
 		}
 		checkedAt = time.Now()

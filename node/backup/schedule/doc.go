@@ -8,6 +8,8 @@
 // The log is read from the member's disk, and is never retained for the backup. A location that is slow or unreachable
 // therefore costs neither time nor memory, but leaves a gap once the entries are compacted. An extra snapshot ends the gap.
 //
+// The leader checks once a minute that the newest snapshot and the log after it still exist, and otherwise replaces them; see loss.go.
+//
 // Every member also checks, by reading only, that it could continue the backup. A failure is a warning; see access.go.
 //
 // A recovery or an offline restore begins a new lineage, whose first snapshot is due immediately. The files of other

@@ -18,8 +18,8 @@ import (
 var ErrLocationAhead = errors.New("the location has writes that this cluster never had, so a cluster was cloned or " +
 	"its disks were rolled back; restart every member of this cluster with a new --snapshot-location, and keep the old files")
 
-// CheckNoBackup lists a bucket, and returns an error with advice for the operator if that fails or finds a backup of any cluster.
-// It needs no member and no keys.
+// CheckNoBackup lists the location, and returns an error with advice for the operator if that fails or finds a backup of any cluster.
+// It needs no member and no keys. A missing directory is empty, and a hung one can block it even after ctx is done.
 func (c *Config) CheckNoBackup(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
@@ -27,9 +27,16 @@ func (c *Config) CheckNoBackup(ctx context.Context) error {
 	storage, err := c.Open(ctx, "" /* writer */)
 	if err == nil {
 		catalog, err = replay.ListSnapshots(ctx, storage)
+		hasSnapshots := slices.ContainsFunc(catalog, func(l *replay.Lineage) bool { return len(l.Snapshots) > 0 })
+		if len(catalog) > 0 && !hasSnapshots { // the directories for log files may be empty
+			catalog, err = replay.List(ctx, storage)
+		}
 		err = errors.Join(err, storage.Close())
 	}
 	switch {
+	case c.Dir != "" && errors.Is(err, fs.ErrNotExist):
+	case c.Dir != "" && err != nil:
+		return fmt.Errorf("cannot check whether %s holds a backup: %w; the user that runs this server must be able to read it", c.Location, err)
 	case err != nil:
 		return fmt.Errorf("cannot check whether %s holds a backup: %w; the bucket must exist, and its credentials must be in this server's environment",
 			c.Location, err)

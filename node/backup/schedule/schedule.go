@@ -31,7 +31,8 @@ import (
 const (
 	// MinInterval is the shortest allowed interval.
 	MinInterval = time.Second
-	// maxRetryPause is the pause after a failure, unless the interval is shorter.
+	// maxRetryPause is the pause after a failure, unless the interval is shorter. It is also the time between two checks for
+	// deleted files.
 	maxRetryPause = time.Minute
 	// minGrace and maxGrace bound how late a snapshot may be before it is reported as overdue. Between them, the grace
 	// period is one interval.
@@ -95,11 +96,12 @@ func (c *Config) PublishedLocation() string {
 
 // Schedule runs the backups of one member. It is safe for concurrent use.
 type Schedule struct {
-	cfg       Config
-	replica   *replica.Replica
-	uploader  *uploader
-	started   time.Time
-	notBefore time.Time // earliest time of the next attempt; used only by Run
+	cfg      Config
+	replica  *replica.Replica
+	uploader *uploader
+	started  time.Time
+	// notBefore and retryAt are the earliest times of the next attempt after a success and after a failure. Only Run uses them.
+	notBefore, retryAt time.Time
 	// saving is the lock. It is held while a snapshot is saved, because a writer ID must not be used concurrently.
 	saving   chan struct{}
 	listings *semaphore.Weighted
@@ -109,6 +111,10 @@ type Schedule struct {
 	baseErr atomic.Pointer[error]
 	// accessErr is the reason why this member could not continue the backup; see monitorAccess.
 	accessErr atomic.Pointer[error]
+	// accessInDoubt makes monitorAccess check before that is due.
+	accessInDoubt atomic.Bool
+	// newest is nil on a follower, and until a new leader has listed or saved a snapshot.
+	newest atomic.Pointer[newestSnapshot]
 	// evicted is when evict last deleted a file.
 	evicted atomic.Pointer[time.Time]
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
@@ -220,6 +226,9 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 	if !s.replica.Status().Ready {
 		return "" // the state may be stale
 	}
+	if s.isSnapshotLost() {
+		return "the newest snapshot is missing from " + s.cfg.Location
+	}
 	last := s.lastSuccess()
 	if last.at.IsZero() {
 		if saveFailed || time.Since(s.started) > s.grace() {
@@ -239,6 +248,7 @@ func (s *Schedule) overdueReason(saveFailed bool) string {
 // and deletes old files when the Raft log needs their disk space. It returns when ctx is done.
 func (s *Schedule) Run(ctx context.Context) {
 	go s.monitorAccess(ctx)
+	go s.monitorSnapshots(ctx)
 	if s.cfg.LogInterval > 0 {
 		go s.uploader.run(ctx)
 	}
@@ -321,14 +331,16 @@ func (s *Schedule) onTick(ctx context.Context) {
 		// Only the leader saves snapshots, so this member's earlier failures no longer matter.
 		s.saveErr.Store(nil)
 		s.pruneErr.Store(nil)
+		s.newest.Store(nil)
 		return
 	}
-	if s.Stopped() || time.Now().Before(s.notBefore) {
+	// The pause after a success does not apply once that snapshot is lost.
+	if s.Stopped() || time.Now().Before(s.retryAt) || time.Now().Before(s.notBefore) && !s.isSnapshotLost() {
 		return
 	}
 	// Without an uploader to list the location, a clone could overtake it before a snapshot is due.
 	needsCheck := s.cfg.LogInterval == 0 && !s.checked.Load()
-	if !needsCheck && time.Since(last.at) < s.interval() {
+	if !needsCheck && !s.isDue(last) {
 		return
 	}
 
@@ -342,14 +354,12 @@ func (s *Schedule) onTick(ctx context.Context) {
 	}
 	s.saveErr.Store(&err)
 	s.cfg.Log.WarnRecurring("scheduled snapshot to "+s.cfg.Location+" failed and will be retried", err)
-	s.postpone(min(s.interval(), maxRetryPause))
+	s.retryAt = time.Now().Add(min(s.interval(), maxRetryPause))
 }
 
-// postpone postpones the next attempt by at least d from now.
-func (s *Schedule) postpone(d time.Duration) {
-	if until := time.Now().Add(d); until.After(s.notBefore) {
-		s.notBefore = until
-	}
+// isDue reports whether a scheduled snapshot is due.
+func (s *Schedule) isDue(last success) bool {
+	return time.Since(last.at) >= s.interval() || s.isSnapshotLost()
 }
 
 // saveIfDue saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
@@ -361,7 +371,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if time.Since(s.lastSuccess().at) < s.interval() {
+	if !s.isDue(s.lastSuccess()) {
 		return s.checkOnce(ctx)
 	}
 
@@ -371,7 +381,7 @@ func (s *Schedule) saveIfDue(ctx context.Context) error {
 		return err
 	}
 	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
-	s.postpone(s.interval() - time.Since(began))
+	s.notBefore = began.Add(s.interval())
 	err = ScheduledSnapshot.RecordSuccess(ctx, s.replica, saved.Time)
 	if err == nil {
 		s.mu.Lock()
@@ -479,6 +489,7 @@ func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.
 		return saved, errors.Join(err, storage.Remove(ctx, name))
 	}
 	s.baseErr.Store(nil)
+	s.newest.Store(&newestSnapshot{index: saved.Index})
 	s.cfg.Log.Infof("saved and verified snapshot %s (revision %d) in %s", name, saved.Revision, s.cfg.Location)
 	s.recordLevel(ctx, level)
 	return saved, nil

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,8 +46,8 @@ type LogStatus struct {
 
 // uploader copies the applied entries to the location while its member is the leader.
 //
-// The location is the only record of what has been uploaded. The uploader lists it when it starts, after an error and
-// after each snapshot. It needs no fencing, because files of applied entries agree wherever they overlap.
+// The location is the only record of what has been uploaded. The uploader lists it when it starts, after an error, after
+// each snapshot and when a file is missing. It needs no fencing, because files of applied entries agree wherever they overlap.
 type uploader struct {
 	schedule *Schedule
 	wake     chan struct{}
@@ -60,6 +61,9 @@ type uploader struct {
 	attempted kernel.LogIndex // the applied index before the last attempt
 	keys      replay.Keys     // the keys at the last attempt
 	lastFile  string          // the file that was uploaded or listed last, if any
+	// firstLog is the first log file after the newest snapshot, if any, and firstLogSeen is the time of its last check.
+	firstLog     string
+	firstLogSeen time.Time
 
 	// The remaining fields are written by run, except for changes.
 	mu sync.Mutex
@@ -252,7 +256,10 @@ func (u *uploader) prepare(ctx context.Context) (gaps []kernel.LogIndex, _ error
 	if mustList || u.isDirReplaced(ctx) {
 		return u.list(ctx, changes)
 	}
-	return nil, nil
+	if lost, err := u.hasLostLog(ctx); !lost {
+		return nil, err
+	}
+	return u.list(ctx, changes)
 }
 
 // isDirReplaced reports whether a directory has lost the last file. Unlike an unreachable bucket, a directory that was
@@ -283,6 +290,8 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 	if n := len(files.Snapshots); n > 0 {
 		u.lastFile = files.Snapshots[n-1].Name()
 	}
+	u.firstLog = firstLogAfterBase(files)
+	u.firstLogSeen = time.Now()
 	ranges := files.Ranges()
 	retainedAfter := max(logStart(files.Snapshots, s.interval(), time.Now()), kernel.LogIndex(s.evictedLog.Load()))
 	for _, r := range ranges {
@@ -354,6 +363,7 @@ func (u *uploader) upload(ctx context.Context, log *replica.AppliedLog, after ke
 	}
 	u.end = log.Last.Index
 	u.lastFile = name
+	u.firstLog = cmp.Or(u.firstLog, name)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if i := slices.IndexFunc(u.ranges, func(r replay.Range) bool { return r.Last.Index >= after }); i >= 0 {
