@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/node/health"
+	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 )
@@ -49,10 +50,19 @@ func (n *Node) Warnings() (list []string) {
 		return list
 	}
 	list = append(list, m.Disk().Warnings()...)
+	if m.isUnexpectedlyOpen() {
+		list = append(list, cluster.OpenWarning)
+	}
 	if m.schedule != nil {
 		list = append(list, m.schedule.Warnings()...)
 	}
 	return list
+}
+
+// isUnexpectedlyOpen reports whether this member serves without authentication, although it has Config.InitialRootPassword.
+func (m *Member) isUnexpectedlyOpen() bool {
+	// A member that is still catching up may not have applied the entry that enables authentication.
+	return m.node.cfg.InitialRootPassword != "" && m.replica.Ready() && m.replica.Synced() && !m.replica.Access().Enabled
 }
 
 // CheckReady returns nil if this node is a member that is ready (see [timing.Assessment.CheckReady]), or a client agent of a

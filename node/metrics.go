@@ -57,6 +57,8 @@ type Stats struct {
 	Recoverable time.Time
 	// BackupStopped is the result of [holdfast/node/backup/schedule.Schedule.Stopped].
 	BackupStopped bool
+	// UnexpectedlyOpen is set if authentication is disabled, although this member has Config.InitialRootPassword.
+	UnexpectedlyOpen bool
 }
 
 // Stats returns the current counters. It may be called in any state.
@@ -71,6 +73,7 @@ func (n *Node) Stats() Stats {
 		s.Promotions, s.FailedPromotions = m.promotions.load()
 		s.Snapshots = m.downloads.load()
 		s.WriteCost = m.throttle.load()
+		s.UnexpectedlyOpen = m.isUnexpectedlyOpen()
 		s.LastBackup, _ = schedule.TableBackup.LastSuccess(m.replica)
 		s.LastSnapshot, _ = schedule.ScheduledSnapshot.LastSuccess(m.replica)
 		if m.schedule != nil {

@@ -46,6 +46,9 @@ var (
 	// ErrCopy means that this node has a new peer address, and has found a process with its member ID at the registered
 	// address. Later starts at a new address fail too, until a [Recovery] or the step that the message describes.
 	ErrCopy = cluster.ErrCopy
+	// ErrOpenMember means that this member has run alone without authentication, although Config.InitialRootPassword and
+	// Config.BootstrapExpect now describe a new cluster that has it.
+	ErrOpenMember = cluster.ErrOpenMember
 )
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.
@@ -116,8 +119,8 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg.Replica.Backup = n.backupStatus
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
-	if schedule := &n.cfg.Schedule; schedule.Location != "" && schedule.Dir == "" {
-		cfg.CheckNoBackup = schedule.CheckNoBackup // a directory often holds the backup of an earlier trial
+	if schedule := &n.cfg.Schedule; schedule.Location != "" {
+		cfg.CheckNoBackup = schedule.CheckNoBackup
 	}
 	if password := n.cfg.InitialRootPassword; password != "" {
 		if cfg.InitialRootHash, err = n.passwords.Hash(password, fair.Client{}); err != nil {

@@ -196,11 +196,13 @@ func (f *formation) beginLife(m *machine, addr string) {
 	}
 }
 
-// ended restarts a node that exited because it was removed or failed to join, and reports whether it did so.
+// ended restarts a node that exited because it was removed, failed to join or rejected its flags, and reports whether it did so.
 func (f *formation) ended(m *machine, e engine.Exit) bool {
 	m.node.life.To = f.w.Now()
 	removed := excuseOf(node.ErrSelfRemoved).covers(e, m.Output())
-	excused := removed || failedToReachJoinAddress(e, m.Output())
+	// The operator may have opened a cluster of one before the mistake added --bootstrap-expect.
+	refused := m.hasWrongFlags() && f.w.plan.HasInitialPassword() && excuseOf(node.ErrOpenMember).covers(e, m.Output())
+	excused := removed || refused || failedToReachJoinAddress(e, m.Output())
 	if m.Panicked() || !excused {
 		return false
 	}

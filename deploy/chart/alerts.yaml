@@ -181,6 +181,17 @@ groups:
           summary: The backup of {{ $labels.job }} has stopped, because its location has writes that the cluster never had. Set a new snapshot-location.
           runbook: docs/guides/troubleshooting.md#holdfastbackupstopped
 
+      # Access
+
+      - alert: HoldfastAuthenticationDisabled
+        expr: max by (job, namespace) (holdfast_auth_unexpectedly_disabled) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Every client of {{ $labels.job }} has full access, although its members have a root password file.
+          runbook: docs/guides/troubleshooting.md#holdfastauthenticationdisabled
+
       # Nodes
 
       - alert: HoldfastCertificateExpiring

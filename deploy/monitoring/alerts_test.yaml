@@ -280,6 +280,22 @@ tests:
               runbook: docs/guides/troubleshooting.md#holdfastbackupstopped
       - {eval_time: 4m, alertname: HoldfastBackupStopped}
 
+  - name: an open cluster gets a root password file on one member, and later authentication
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_auth_unexpectedly_disabled{job="holdfast", instance="n1"}', values: 0 1 1 1 0}
+      - {series: 'holdfast_auth_unexpectedly_disabled{job="holdfast", instance="n2"}', values: 0 0 0 0 0}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: HoldfastAuthenticationDisabled}
+      - eval_time: 3m
+        alertname: HoldfastAuthenticationDisabled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: Every client of holdfast has full access, although its members have a root password file.
+              runbook: docs/guides/troubleshooting.md#holdfastauthenticationdisabled
+      - {eval_time: 4m, alertname: HoldfastAuthenticationDisabled}
+
   - name: certificates expire in 2, 20 and 30 days, and are then renewed
     interval: 1m
     input_series:

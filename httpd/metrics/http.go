@@ -130,6 +130,9 @@ var httpFamilies = slices.Concat([]family{
 		"Number of in-flight requests that this node is proxying to other members.",
 		func(s *scrape) node.Gauge { return s.http.Proxied }),
 	[]family{
+		flagGauge("holdfast_auth_unexpectedly_disabled",
+			"Whether authentication is disabled, although this member has an initial root password.",
+			func(s *scrape) bool { return s.http.UnexpectedlyOpen }),
 		gauge("holdfast_v3_request_limit_bytes", "Maximum size of a v3 request on this node.",
 			func(s *scrape) uint64 { return uint64(s.v3Limits.RequestBytes) }),
 		gauge("holdfast_v3_txn_limit_operations", "Maximum number of operations in a v3 transaction on this node.",

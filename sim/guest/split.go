@@ -11,7 +11,7 @@ import (
 )
 
 // splitDrill lets two clusters meet. In some scenarios a specific one must stop, and in the others both must keep running.
-// This file has the scenarios, and split_steps.go has their steps and checks.
+// This file and split_formation.go have the scenarios, and split_steps.go has their steps and checks.
 type splitDrill struct {
 	script
 	hosts []*host
@@ -29,7 +29,8 @@ func splitBrain(args []string) error {
 	scenario := oneOf(d.r,
 		d.oldMajorityReturns, d.oldMajorityReturns, d.emptiedFirstNode, d.emptiedFirstNode, d.packageStartedFirst,
 		d.simultaneousBootstrap, d.recoveredCopy, d.reusedAddress, d.lateOldMember, d.addedElsewhere,
-		d.runningCopy, d.movedMember, d.copyAtReusedIP, d.clonedBackup)
+		d.runningCopy, d.movedMember, d.copyAtReusedIP, d.clonedBackup,
+		d.trialBeforeProduction, d.missingPassword, d.emptiedNextToBackup)
 	scenario()
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/backup"
@@ -37,6 +38,8 @@ type host struct {
 	joins      bool // the node joins an existing cluster
 	bootstraps bool // a server has --bootstrap although it has peers
 	force      bool // --force-new-cluster
+	// hasPassword is set for --initial-root-password-file.
+	hasPassword bool
 	// advertised and listens, if set, replace the peer addresses that are derived from ip.
 	advertised string
 	listens    []string
@@ -70,6 +73,10 @@ func (d *splitDrill) configure(h *host, cfg *node.Config) {
 	cfg.DataDir = h.dir
 	cfg.ForceNewCluster = h.force
 	cfg.QuotaBytes = 0
+	if h.hasPassword {
+		cfg.InitialRootPassword = jepsen.Root
+		cfg.JoinCredential.Authorization = jepsen.Authorization(jepsen.Root)
+	}
 	if h.advertised != "" {
 		cfg.PeerURLs = []string{"http://" + h.advertised}
 	}

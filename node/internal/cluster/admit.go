@@ -49,6 +49,9 @@ func (m *Member) admit(ctx context.Context, caller replica.Caller, q *querier, a
 	if err != nil {
 		return 0, err
 	}
+	if err := m.checkJoinsOpenMember(server); err != nil {
+		return 0, err
+	}
 	if addedByOperator && server.Replaces == 0 {
 		return table[unusedIndex].ID, nil
 	}

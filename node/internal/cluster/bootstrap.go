@@ -42,10 +42,10 @@ func (mgr *Manager) expectServers(responses *queryResult, gossiped []Node) {
 
 // checksBackup reports whether --bootstrap-expect depends on Config.CheckNoBackup.
 func (mgr *Manager) checksBackup() bool {
-	return mgr.cfg.CheckNoBackup != nil && mgr.cfg.BootstrapExpect > 1
+	return mgr.cfg.CheckNoBackup != nil && mgr.cfg.BootstrapExpect > 0
 }
 
-// monitorBackup calls Config.CheckNoBackup until this server has an identity. It runs in the background, because a bucket that
+// monitorBackup calls Config.CheckNoBackup until this server has an identity. It runs in the background, because a location that
 // does not respond must not delay a join.
 func (mgr *Manager) monitorBackup(ctx context.Context) {
 	for !mgr.claimed.Load() {
@@ -95,6 +95,8 @@ func newSurvey(responses *queryResult, gossiped []Node) *formation.Survey {
 			Idle:     responder.idle(),
 			HasData:  responder.HasData,
 			Acceptor: responder.Acceptor,
+
+			RootPassword: responder.RootPassword,
 		})
 	}
 

@@ -369,15 +369,23 @@ func TestBootstrapExpectWaitsForFirstListing(t *testing.T) {
 	})
 }
 
-func TestBucketDelaysOnlyNewClusterOfSeveralServers(t *testing.T) {
+func TestBackupDelaysOnlyNewClusterOfBootstrapExpect(t *testing.T) {
 	for _, err := range []error{errHoldsBackup, errHangs} {
 		runTest(t, func(t *testing.T, c *fixture) {
 			bucket := bucketWith(err)
 			a := c.start("a", bucket.expecting(1))
+			time.Sleep(time.Minute)
+			require.Nil(t, a.Member())
+			a.end()
+			a = c.start("a", expecting(1))
+			a.waitForVoters(1)
+			a.end()
+			a = c.start("a", bucket.expecting(1))
 			a.waitForVoters(1)
 			c.start("b", bucket.expecting(3, "a:2380")).waitForVoters(2)
 			a.end()
 			c.start("a", bucket.expecting(3)).waitForVoters(2)
+			c.start("e", bucket.expecting(1, "a:2380")).waitForVoters(3)
 			c.start("d", func(cfg *Config) {
 				bucket.expecting(0)(cfg)
 				cfg.Bootstrap = true

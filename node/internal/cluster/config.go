@@ -123,8 +123,8 @@ type Config struct {
 	// InitialRootHash, if not empty, is the password hash of root in a new cluster. If this member is the leader that completes
 	// the setup, it first enables authentication. Package node sets it.
 	InitialRootHash string
-	// CheckNoBackup, if not nil, returns an error if the backup location holds a backup or cannot be listed. A BootstrapExpect
-	// above 1 then waits. Package node sets it for a bucket.
+	// CheckNoBackup, if not nil, returns an error if the backup location holds a backup or cannot be listed. BootstrapExpect
+	// then creates no cluster. Package node sets it.
 	CheckNoBackup func(context.Context) error
 	// LookupHost resolves the hosts of peer and join addresses. While it fails, peers are dialed at their last known
 	// addresses. If it is nil, resolution is left to Network; package node sets it if that is plain TCP.

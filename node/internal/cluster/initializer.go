@@ -43,7 +43,7 @@ type initializer struct {
 //     of the initial configuration. A restored cluster has its members already.
 //  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
 //  3. If it has Config.InitialRootHash, the leader creates root and enables authentication, unless the cluster was restored.
-//  4. The leader sets the cluster version.
+//  4. The leader sets the cluster version, unless it lacks a password that other voters have; see closed.go.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
 // first client write gets index 4, as in etcd.
@@ -154,6 +154,9 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if command := in.enableAuthCommand(); command != nil {
 		return command
 	}
+	if !in.replica.Access().Enabled && !in.identity.Get().Restored && !in.mayStartOpen(ctx) {
+		return nil
+	}
 	return &kernel.SetClusterVersion{Version: apiVersion}
 }
 
@@ -173,8 +176,7 @@ func (in *initializer) enableAuthCommand() kernel.Command {
 // warnIfOpen logs a warning if the cluster does not require authentication, despite Config.InitialRootHash.
 func (in *initializer) warnIfOpen() {
 	if in.cfg.InitialRootHash != "" && !in.replica.Access().Enabled {
-		in.cfg.Log.Warnf("authentication is disabled, so every client has full access; --initial-root-password-file applies only to " +
-			"a new cluster whose initial members all have it; run 'holdfast user add root' and 'holdfast auth enable' (see docs/guides/security.md)")
+		in.cfg.Log.Warnf("%s", OpenWarning)
 	}
 }
 

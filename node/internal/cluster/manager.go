@@ -101,6 +101,8 @@ func newManager(cfg Config) *Manager {
 		Addr:    cfg.peerAddr(),
 		DataDir: cfg.DataDir,
 		Log:     cfg.Log,
+
+		HasRootPassword: cfg.hasRootPassword(),
 	})
 	mgr.tracker.view.Store(&clusterView{})
 	return mgr
@@ -147,7 +149,7 @@ func (mgr *Manager) start(ctx context.Context) error {
 	}
 
 	if mgr.Member() == nil && mgr.checksBackup() {
-		mgr.wg.Go(func() { mgr.monitorBackup(mgr.background) })
+		go mgr.monitorBackup(mgr.background) // Close does not wait for it, because a hung directory blocks it
 	}
 	if err := mgr.joinAtStart(ctx); err != nil {
 		return err

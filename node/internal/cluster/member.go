@@ -151,6 +151,8 @@ func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 		Advertised:     m.advertisedAddr,
 		Fatal:          m.fatal,
 		Log:            m.cfg.Log.Module("replica"),
+
+		HasRootPassword: m.cfg.hasRootPassword(),
 		SaveLineage: func(l kernel.Lineage) error {
 			return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
 		},

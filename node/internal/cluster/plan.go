@@ -25,6 +25,9 @@ type disk struct {
 	datadir.Contents
 	// etcdRestore is the member that etcdutl has restored into the directory, or nil.
 	etcdRestore *RestoredMember
+	// servesAloneAndOpen is set if the log shows a standalone member without authentication, although the flags describe a new
+	// cluster of several servers that has it. CheckStart does not read the log.
+	servesAloneAndOpen bool
 }
 
 // isCopy reports whether an earlier start has found the original of this data, and the flags still specify another address.
@@ -175,6 +178,8 @@ func decideWithLog(cfg *Config, d disk, p peers) (plan, error) {
 		return idleWithOldData(cfg, d), nil
 	case id.Removed:
 		return plan{}, cfg.errRemoved(id.Member)
+	case d.servesAloneAndOpen:
+		return plan{}, cfg.errOpenMember(id)
 	case id.Standalone:
 		return decideStandalone(cfg, id, p), nil
 	default:

@@ -68,6 +68,9 @@ func (mgr *Manager) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if d.servesAloneAndOpen, err = servesAloneAndOpen(&flags, d); err != nil {
+			return err
+		}
 		next, err := mgr.awaitPlan(ctx, &flags, d)
 		if err != nil {
 			return err

@@ -53,6 +53,8 @@ type Peer struct {
 	Idle     bool // the node is a server without a cluster
 	HasData  bool // the node holds data from a cluster that it has left
 	Acceptor Acceptor
+	// RootPassword is the node's Config.HasRootPassword, or nil if its build does not report that.
+	RootPassword *bool
 }
 
 // Doubt returns why a cluster may exist although the survey found none, or nil.
@@ -76,6 +78,8 @@ type Config struct {
 	Addr    string // advertised peer address, as host:port
 	DataDir string
 	Log     *logs.Logger
+	// HasRootPassword is set if the server would enable authentication as the first leader.
+	HasRootPassword bool
 }
 
 // Bootstrapper decides whether an idle server may create a cluster, and with which servers. It also holds that server's
@@ -221,6 +225,9 @@ func (b *Bootstrapper) quorum(s *Survey, expect int) ([]Acceptor, error) {
 				"%s at %s has --bootstrap-expect %d, but this server has %d; use the same value on all servers",
 				p.Name, p.Addr, p.Expect, expect)
 		}
+		if err := b.checkRootPassword(p); err != nil {
+			return nil, err
+		}
 		candidates[p.Member] = p.Acceptor
 	}
 	unresponsive := 0
@@ -249,6 +256,20 @@ func (b *Bootstrapper) quorum(s *Survey, expect int) ([]Acceptor, error) {
 			unresponsive, expect)
 	}
 	return slices.SortedFunc(maps.Values(candidates), func(x, y Acceptor) int { return cmp.Compare(x.ID, y.ID) }), nil
+}
+
+// checkRootPassword returns an error if only one of this server and p has an initial root password. The first election would
+// then decide whether the cluster has authentication.
+func (b *Bootstrapper) checkRootPassword(p Peer) error {
+	const advice = "so the cluster could start without authentication; set it on all servers"
+	switch {
+	case p.RootPassword == nil || *p.RootPassword == b.cfg.HasRootPassword:
+		return nil
+	case b.cfg.HasRootPassword:
+		return fmt.Errorf("%s at %s lacks this server's --initial-root-password-file, %s", p.Name, p.Addr, advice)
+	default:
+		return fmt.Errorf("this server lacks the --initial-root-password-file of %s at %s, %s", p.Name, p.Addr, advice)
+	}
 }
 
 // logWait logs why this server is not creating a cluster, if the reason has changed.

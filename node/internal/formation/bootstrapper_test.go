@@ -48,6 +48,21 @@ func TestNoClusterIsCreatedIfOneMayExist(t *testing.T) {
 	}
 }
 
+func TestServersMustAgreeOnRootPassword(t *testing.T) {
+	for _, own := range []bool{false, true} {
+		b := NewBootstrapper(Config{HasRootPassword: own})
+		check := func(reported *bool, others ...Peer) error {
+			candidate := Peer{Member: 2, Idle: true, Expect: 2, RootPassword: reported}
+			_, err := b.quorum(&Survey{Responded: append(others, candidate)}, 2)
+			return err
+		}
+		assert.ErrorContains(t, check(new(!own)), "--initial-root-password-file")
+		assert.NoError(t, check(&own))
+		assert.NoError(t, check(nil), "an older build")
+		assert.NoError(t, check(&own, Peer{Idle: true, RootPassword: new(!own)}), "a server that only joins later")
+	}
+}
+
 func TestPaxosStateIsSavedBeforeItIsUsed(t *testing.T) {
 	b := NewBootstrapper(Config{DataDir: t.TempDir()})
 	require.NoError(t, b.Load())

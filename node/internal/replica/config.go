@@ -110,6 +110,8 @@ type Config struct {
 	SaveHadLog func([]uint64) error
 	// Datacenter is reported in [ClusterInfo].
 	Datacenter string
+	// HasRootPassword is reported to the first leader; see [Replica.VotersWithRootPassword].
+	HasRootPassword bool
 	// ClearStandalone, if not nil, is called after each entry once the state is no longer [kernel.State.Standalone]. An
 	// error stops the member.
 	ClearStandalone func() error

@@ -191,6 +191,7 @@ func (r *Replica) newRPCServer() *peer.Server {
 	resignMethod.Handle(s, r.exits.serveResign)
 	releaseMethod.Handle(s, r.serveRelease)
 	loadMethod.Handle(s, r.serveLoad)
+	rootPasswordMethod.Handle(s, r.serveRootPassword)
 	r.health.Register(s)
 	r.auditor.Register(s)
 	return s
