@@ -117,6 +117,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	}
 	cfg.Replica.ListLocation = n.listLocation
 	cfg.Replica.Backup = n.backupStatus
+	cfg.Backup = backupLocation(n.cfg.Schedule)
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
 	if schedule := &n.cfg.Schedule; schedule.Location != "" {

@@ -15,7 +15,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// fakeMachines replaces ssh, sudo and systemctl. Machine N keeps its files under mN/ and reads its certificates from
+// fakeMachines replaces ssh, sudo and systemd. Machine N keeps its files under mN/ and reads its certificates from
 // the working directory. The shared directory backups/ stands in for the bucket. Every node gets a long election timeout,
 // so that a busy host does not cause elections.
 //
@@ -38,6 +38,9 @@ sudo() {
 	if [ "$1" = -u ]; then shift 2; fi
 	case $1 in
 	systemctl) "$@" ;;
+	systemd-run)
+		while [ "$1" != holdfast ]; do shift; done
+		env -i PATH="$PATH" "$@" ;;
 	install) eval mkdir -p "\${$#}" ;;
 	*) env -i PATH="$PATH" "$@" ;;
 	esac

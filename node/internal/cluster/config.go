@@ -87,6 +87,8 @@ type Config struct {
 	// ForceNewCluster runs a [Recovery] before the member starts, unless it is already the only member and has no new
 	// peer URL. It is ignored if it was also set at the previous start, unless that ended with ErrCopy.
 	ForceNewCluster bool
+	// Backup is the location with which a recovery by this node compares the member. Package node sets it.
+	Backup BackupLocation
 	// Capacity, QuotaBytes, HistoryEvents, Retention and the snapshot schedule are published to the cluster, as is
 	// DeadServerAfter; see kernel.MemberSettings. Zero selects the default. QuotaBytes defaults to the capacity, or to
 	// kernel.DefaultQuotaBytes if that is not set either. Package node sets the schedule.

@@ -142,9 +142,16 @@ func (mgr *Manager) awaitJoin(ctx context.Context, limit time.Duration) (*Member
 }
 
 // OpenRecovery is like [OpenRecovery] for another member's data directory on this host, but also accepts a
-// single-member cluster.
+// single-member cluster. It fails with ErrBehindBackup if this node's backup is more recent.
 func (mgr *Manager) OpenRecovery(ctx context.Context, dir string) (*Recovery, error) {
-	return openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, recoveryOptions{acceptAlone: true})
+	r, err := openRecovery(ctx, dir, mgr.cfg.Network, io.Discard, recoveryOptions{acceptAlone: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := r.requireBackupNotNewer(ctx, &mgr.cfg); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
 }
 
 // claim reserves the single send on Manager.admitted by setting Manager.claimed. It returns false if another caller

@@ -23,13 +23,17 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 	repairs := cfg.Log.Raw().StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true})
 	err := r.open(ctx, cfg.Network, repairs)
 	if err == nil {
+		err = r.requireBackupNotNewer(ctx, &cfg)
+	}
+	if err == nil {
 		r.id.Forced = true
 		if r.separate && len(r.id.PeerURLs) == 0 {
 			r.id.PeerURLs = r.Member.PeerURLs // so that the flags count as changed, and replace a pinned address
 		}
 		err = r.Run()
 	}
-	if err = errors.Join(err, r.closeMember()); errors.Is(err, ErrMajority) || errors.Is(err, ErrOtherCluster) {
+	err = errors.Join(err, r.closeMember())
+	if errors.Is(err, ErrMajority) || errors.Is(err, ErrOtherCluster) || errors.Is(err, ErrBehindBackup) {
 		return fmt.Errorf("start: --force-new-cluster changed nothing: %w", err) // includes its own advice
 	}
 	if err != nil {

@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
+	"holdfast/node/backup/replay"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
@@ -43,6 +45,8 @@ type Recovery struct {
 	// Left reports whether the server had left the cluster or was removed. If so, it is missing later writes, and
 	// Member has a new ID.
 	Left bool
+	// Lineage is the lineage that the recovery ends, abbreviated as in a backup.
+	Lineage string
 	// Last and Term identify the last log entry. Committed is the last index known to be committed.
 	Last, Committed kernel.LogIndex
 	Term            uint64
@@ -90,7 +94,7 @@ func OpenRecovery(ctx context.Context, dir string, network transport.Network, lo
 func openRecovery(
 	ctx context.Context, dir string, network transport.Network, log io.Writer, options recoveryOptions,
 ) (*Recovery, error) {
-	if _, err := os.Stat(datadir.RaftPath(dir)); err != nil {
+	if _, err := os.Stat(datadir.RaftPath(datadir.CompleteCopy(dir))); err != nil { // an interrupted move leaves no member/ in dir
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNoData
 		}
@@ -168,6 +172,7 @@ func hasData(id datadir.Identity, state *kernel.State) bool {
 // summarizeState fills in the exported fields that tell the operator what a recovery would keep and remove.
 func (r *Recovery) summarizeState() {
 	state := r.member.State
+	r.Lineage = replay.LineageName(state.Lineage())
 	r.Last = state.AppliedIndex()
 	r.Committed = r.member.Committed
 	r.Term = r.member.LastTerm
@@ -259,7 +264,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	hasWork := forced || r.separate || copyOf != "" || r.Damage != nil || r.id.SupersededBy != nil
 	if isOnlyVoter && !hasWork {
 		if !r.options.acceptAlone {
-			return fmt.Errorf("%s: %w; %s; %s, start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, adviceForCopy, unlessCopy, r.dir)
+			return fmt.Errorf("%s: %w; %s; %s, start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, adviceForCopy, unlessCopy, render.ShellWord(r.dir))
 		}
 		r.alone = true
 		return nil
@@ -378,19 +383,20 @@ func (r *Recovery) Run() error {
 	if err := datadir.RemoveCopyMarker(r.dir); err != nil {
 		return withDiskAdvice(err)
 	}
-	r.id.Recovering = false
-	r.id.Salvage = ""
-	r.id.JoinAddr = ""
-	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
-		return err
-	}
 
-	if r.dir != r.target.Path() { // the data was recovered from a copy that an unfinished join had set aside
+	// Data that was set aside returns before the recovery counts as complete, so that a repetition finishes the move.
+	if r.dir != r.target.Path() {
 		if err := datadir.MoveBack(r.dir, r.target.Path()); err != nil {
 			return err
 		}
 	}
-	return r.target.RecordMember() // the next start would otherwise discard the member if raft/ was removed
+	if err := r.target.RecordMember(); err != nil { // the next start would otherwise discard the member if raft/ was removed
+		return err
+	}
+	r.id.Recovering = false
+	r.id.Salvage = ""
+	r.id.JoinAddr = ""
+	return datadir.SaveIdentity(r.target.Path(), r.id)
 }
 
 // keepOnlySelf writes the snapshot with which the new cluster starts.

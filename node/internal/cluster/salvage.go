@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
@@ -97,7 +98,7 @@ func withDamageAdvice(err error, dir string, id datadir.Identity, inCluster stri
 	case hasOtherVoter(id, &member.StoppedMember) && !id.Recovering:
 		advice = inCluster
 	case hasData(id, member.State):
-		advice = "no other voter has the data, so " + adviceRestore + ", or keep everything before the damage with: holdfast recover --salvage --data-dir " + dir
+		advice = "no other voter has the data, so " + adviceRestore + ", or keep everything before the damage with: holdfast recover --salvage --data-dir " + render.ShellWord(dir)
 	}
 	return fmt.Errorf("%w; do not delete anything; %s", err, advice)
 }

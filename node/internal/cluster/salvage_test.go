@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/wal"
@@ -219,7 +220,7 @@ func TestSalvageKeepsEverythingBeforeDamage(t *testing.T) {
 			err := startError(t, c.singleConfig("n1", dir))
 			require.NotContains(t, err.Error(), "add it again")
 			if !errors.Is(err, datadir.ErrDamaged) { // a missing directory is more likely an unmounted disk
-				require.ErrorContains(t, err, "holdfast recover --salvage --data-dir "+dir)
+				require.ErrorContains(t, err, "holdfast recover --salvage --data-dir "+render.ShellWord(dir))
 			}
 
 			before := contents(t, datadir.RaftPath(dir))

@@ -190,8 +190,8 @@ func CompleteCopy(dir string) string {
 // MoveBack sets the current data of dir aside, and replaces it with the data in the subdirectory former.
 func MoveBack(former, dir string) error {
 	if err := moveBack(former, dir); err != nil {
-		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s",
-			former, dir, err, former)
+		return fmt.Errorf("move the recovered data from %s to %s: %w; check that the disk is writable and has free space",
+			former, dir, err)
 	}
 	return nil
 }

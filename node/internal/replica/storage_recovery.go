@@ -33,7 +33,8 @@ type StoppedMember struct {
 	FormerID uint64
 
 	stores *stores
-	term   uint64 // the member's current term
+	term   uint64  // the member's current term
+	traces []Trace // of the last entries; see TraceAt
 }
 
 // OpenStopped loads the files in dir, with the same checks and repairs as [Open]. Repairs are reported to log.
@@ -91,6 +92,9 @@ func (m *StoppedMember) read() error {
 	m.Committed = max(m.State.AppliedIndex(), kernel.LogIndex(commitIndex))
 	_, err = applyLog(m.State, m.stores.log, func(entry *raft.Log) error {
 		m.LastTerm = entry.Term
+		if m.State.AppliedIndex() > m.Committed {
+			m.recordTrace()
+		}
 		if entry.Type == raft.LogConfiguration {
 			m.Former = append(m.Former, members.PeersOf(configuration.Servers)...)
 			configuration = raft.DecodeConfiguration(entry.Data)

@@ -42,7 +42,11 @@ func ReadDamaged(dir string) (*DamagedMember, error) {
 	}
 	err = salvage.Replay(func(entry *raft.Log) error {
 		m.KeptUntil = entry.AppendedAt
-		return applyEntry(m.State, entry)
+		if err := applyEntry(m.State, entry); err != nil {
+			return err
+		}
+		m.recordTrace() // the commit index is not known yet
+		return nil
 	})
 	if err != nil {
 		return nil, err

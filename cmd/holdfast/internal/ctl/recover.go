@@ -3,18 +3,23 @@ package ctl
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
 
+	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node"
+	"holdfast/node/backup"
+	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -28,6 +33,9 @@ func recoverCommand() *cli.Command {
 			"so stop them too, and run the command with --set-aside on each.\n" +
 			"If several members survive, recover the one with the most recent log; to compare the logs,\n" +
 			"run the command on each member and decline the prompt.\n\n" +
+			"With --snapshot-location, the command changes nothing and exits with 4 if the backup has\n" +
+			"writes that the member lacks. A bucket's credentials come from the environment. If the backup\n" +
+			"cannot be read within 30 seconds, the command reports that, and continues.\n\n" +
 			"If the member's files are damaged and no other member has the data, --salvage keeps\n" +
 			"everything before the damage. See docs/guides/disaster.md.",
 		Flags: append([]cli.Flag{
@@ -38,6 +46,16 @@ func recoverCommand() *cli.Command {
 				Local:   true,
 				Sources: daemoncmd.EnvSources("data-dir"),
 			},
+			&cli.StringFlag{
+				Name:      "snapshot-location",
+				Usage:     "compare the member with the backup in `LOCATION`, a directory or s3://bucket/path",
+				Sources:   daemoncmd.EnvSources("snapshot-location"),
+				TakesFile: true,
+				Local:     true,
+			},
+			keyFileFlag(),
+			&cli.BoolFlag{Name: "ignore-backup", Usage: "recover even if the backup has writes that this member lacks, and discard them", Local: true},
+			ifLineageFlag(),
 			&cli.BoolFlag{Name: "salvage", Usage: "accept damaged files, and discard the writes after the damage", Local: true},
 			&cli.BoolFlag{Name: "set-aside", Usage: "instead of recovering this member, move its data to a subdirectory", Local: true},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
@@ -70,11 +88,16 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("set-aside") {
 		return setMemberAside(ctx, cmd, dir)
 	}
+	location, err := recoveryBackup(cmd)
+	if err != nil {
+		return err
+	}
+	if skipped, err := skipUnlessLineage(cmd, node.RecoverySource(dir)); skipped || err != nil {
+		return err
+	}
 	open := node.OpenRecovery
-	command := "holdfast recover"
 	if cmd.Bool("salvage") {
 		open = node.OpenSalvage
-		command += " --salvage"
 	}
 	stopProgress := showActivity(ctx, cmd, "Reading the data directory")
 	recovery, err := open(ctx, dir, network, cmd.Root().ErrWriter)
@@ -87,9 +110,11 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if err := write(out, describeRecovery(recovery, dir)); err != nil {
 		return err
 	}
+	if err := checkBackup(ctx, cmd, recovery, location); err != nil {
+		return fmt.Errorf("recover: %s: nothing was changed: %w", dir, err)
+	}
 	if !cmd.Bool("yes") {
-		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?",
-			command+" --yes --data-dir "+dir); err != nil {
+		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?", confirmedRecovery(cmd, dir)); err != nil {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
@@ -109,18 +134,71 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 			"Only if this is not a copy, start the member with its previous flags, or with: holdfast agent --data-dir %s\n", render.ShellWord(dir)))
 }
 
+// confirmedRecovery returns the current command with --yes. It omits the flags that may hold a key.
+func confirmedRecovery(cmd *cli.Command, dir string) string {
+	line := &commandLine{cmd: cmd, words: []string{"holdfast recover"}}
+	line.copy("salvage", "set-aside", "if-lineage", "snapshot-location", keyFileFlagName, "ignore-backup")
+	return line.enable("yes").add("data-dir", dir).String()
+}
+
+// recoveryBackup returns the location in --snapshot-location, which is zero if the flag is not set.
+func recoveryBackup(cmd *cli.Command) (node.BackupLocation, error) {
+	name := cmd.String("snapshot-location")
+	if name == "" {
+		return node.BackupLocation{}, nil
+	}
+	if _, err := bucket.ParseLocation(name); err != nil {
+		return node.BackupLocation{}, program.Usage(cmd, "--snapshot-location: %v", err)
+	}
+	return node.BackupLocation{Name: name, Open: func(ctx context.Context) (backup.Storage, error) {
+		storage, err := bucket.OpenLocation(ctx, name, "" /* writer */, bucket.Environment)
+		if err != nil {
+			return nil, stripPath(err)
+		}
+		return replay.WithKeys(storage, func() (replay.Keys, error) { return snapshotKeys(cmd) }), nil
+	}}, nil
+}
+
+// checkBackup reports how the member compares with the backup, and returns an error if the recovery must not continue.
+func checkBackup(ctx context.Context, cmd *cli.Command, recovery *node.Recovery, location node.BackupLocation) error {
+	stopProgress := showActivity(ctx, cmd, "Reading the backup")
+	err := recovery.CheckBackup(ctx, location)
+	stopProgress()
+	switch isBehind := errors.Is(err, node.ErrBehindBackup); {
+	case err == nil:
+		return write(cmd.Root().Writer, []byte("The backup has no writes that this member lacks.\n"))
+	case isBehind && !cmd.Bool("ignore-backup"):
+		return codedError{error: fmt.Errorf("%w; to discard those writes instead, add --ignore-backup", err), code: exitCondition}
+	case isBehind:
+		cmdline.Warn(cmd, "continuing because of --ignore-backup, although %v", err)
+		return nil
+	case errors.Is(err, node.ErrBackupNotChecked):
+		cmdline.Warn(cmd, "%v", err)
+		return nil
+	}
+	return err
+}
+
 // setMemberAside implements "holdfast recover --set-aside".
 func setMemberAside(ctx context.Context, cmd *cli.Command, dir string) error {
-	if cmd.Bool("salvage") {
-		return program.Usage(cmd, "--salvage cannot be combined with --set-aside")
+	for _, name := range []string{"salvage", "ignore-backup"} {
+		if cmd.Bool(name) {
+			return program.Usage(cmd, "--%s cannot be combined with --set-aside", name)
+		}
+	}
+	if skipped, err := skipUnlessLineage(cmd, dir); skipped || err != nil {
+		return err
 	}
 	if !cmd.Bool("yes") {
 		if err := confirm(ctx, cmd, "Set this member's data aside? It can then only join a cluster as a new member.",
-			"holdfast recover --set-aside --yes --data-dir "+render.ShellWord(dir)); err != nil {
+			confirmedRecovery(cmd, dir)); err != nil {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
 	former, err := node.SetAside(dir)
+	if _, statErr := os.Stat(dir); errors.Is(statErr, fs.ErrNotExist) && cmd.IsSet("if-lineage") {
+		err = nil // a node has not started on a new volume yet; without the flag, the path is more likely misspelled
+	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
@@ -138,6 +216,7 @@ func describeRecovery(r *node.Recovery, dir string) []byte {
 	if r.Left {
 		text.WriteString("This node left its cluster and is missing any writes committed since then. It will be assigned a new member ID.\n")
 	}
+	fmt.Fprintf(&text, "lineage: %s\n", r.Lineage)
 	fmt.Fprintf(&text, "the directory holds: %d keys at store index %d\n", r.Keys, r.Index)
 	fmt.Fprintf(&text, "log: last entry %d (term %d), committed through at least entry %d\n", r.Last, r.Term, r.Committed)
 	if r.Last > r.Committed {

@@ -49,6 +49,13 @@ func offlineRestoreFlags() []cli.Flag {
 			Usage:  "increase the revision by this `AMOUNT`, in addition to the increase of every restore",
 			Local:  true,
 		},
+		ifLineageFlag(),
+		&cli.StringFlag{
+			Name:      "snapshot-location",
+			Usage:     "with --if-lineage, fail if the backup in `LOCATION` has a later lineage",
+			TakesFile: true,
+			Local:     true,
+		},
 		// Every restore compacts the history, accepts a database without a checksum, maps no file, and keeps the log in
 		// the data directory.
 		&cli.StringFlag{Name: "wal-dir", Hidden: true, Local: true},
@@ -79,6 +86,10 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err != nil {
 		return err
 	}
+	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there
+	if skipped, err := skipRepeatedRestore(ctx, cmd, dir); skipped || err != nil {
+		return err
+	}
 	var meta archive.Meta
 	file, err := openSnapshot(ctx, cmd, name)
 	if err == nil {
@@ -97,7 +108,6 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 			restoreAdvice(err, snapshotFileAdvice(cmd, name, err)))
 	}
 
-	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there
 	stopProgress := showActivity(ctx, cmd, "Writing the data directory")
 	err = restore.Create(dir)
 	stopProgress()
