@@ -29,6 +29,7 @@ const (
 	requiredValues = "image.repository=holdfast,backup.location=s3://bucket/prod"
 	// optionalValues enables every object that is absent by default, except for the Jobs.
 	optionalValues = "tls.issuerRef.name=ca,tls.clientCertAuth=true,prometheus.podMonitor=true,prometheus.rules=true,backup.envSecret=s3"
+	recoveryValues = "recoverFrom=store-holdfast-1,recoverLineage=0badcafe"
 )
 
 // helm runs a command of Helm on the chart, in the namespace "shop". It renders the release "store".
@@ -43,9 +44,10 @@ func helm(command, values string, flags ...string) (string, error) {
 
 // object has the fields of all kinds of objects that the tests read.
 type object struct {
-	Kind string
-	Data map[string]string
-	Spec struct {
+	Kind     string
+	Metadata struct{ Name string }
+	Data     map[string]string
+	Spec     struct {
 		Replicas int
 		Groups   []any
 		Ingress  []struct{ From []any }
@@ -53,6 +55,7 @@ type object struct {
 			Spec struct {
 				SecurityContext map[string]any `yaml:"securityContext"`
 				Containers      []struct{ Args []string }
+				InitContainers  []struct{ Args []string } `yaml:"initContainers"`
 			}
 		}
 	}
@@ -75,7 +78,7 @@ func render(t *testing.T, values string, flags ...string) map[string][]object {
 }
 
 func TestChartPassesLintAndRendersTheSameTwice(t *testing.T) {
-	for _, values := range []string{"", optionalValues, "restore.lineage=0badcafe", "tls.enabled=false,backup.location=none"} {
+	for _, values := range []string{"", optionalValues, "restore.lineage=0badcafe", recoveryValues, "tls.enabled=false,backup.location=none"} {
 		first, err := helm("template", values)
 		require.NoError(t, err, first)
 		second, _ := helm("template", values)
@@ -128,7 +131,11 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"tls.issuerRef.kind=Issuer":                             "tls.issuerRef.name is required",
 		"settings.force-new-cluster=true":                       "settings.force-new-cluster is not allowed",
 		"settings.bootstrap-expect=1":                           "settings.bootstrap-expect is not allowed",
-		"recoverFrom=store-holdfast-3":                          "from store-holdfast-0 to store-holdfast-2",
+		"recoverFrom=store-holdfast-0":                          "requires recoverLineage",
+		"recoverFrom=store-holdfast-0,recoverLineage=0bad":      "8 or 32 hexadecimal digits",
+		"recoverLineage=0badcafe":                               "requires recoverFrom or restore.lineage",
+		"recoverIgnoreBackup=true":                              "requires recoverFrom",
+		"recoverFrom=store-holdfast-3,recoverLineage=0badcafe":  "from store-holdfast-0 to store-holdfast-2",
 		"recoverFrom=store-holdfast-0,restore.lineage=0badcafe": "cannot be combined",
 		"restore.lineage=0badcafe,backup.location=none":         "requires a backup.location",
 		"restore.lineage=0badcafe,restore.at=10m":               "the same moment",
@@ -153,14 +160,69 @@ func TestChartAllowsNoClientIfListIsEmpty(t *testing.T) {
 }
 
 func TestChartRunsOneJobPerVolumeInsteadOfMembers(t *testing.T) {
-	objects := render(t, "recoverFrom=store-holdfast-1")
-	assert.Zero(t, objects["StatefulSet"][0].Spec.Replicas)
-	var setsAside []bool
-	for _, job := range objects["Job"] {
-		setsAside = append(setsAside, slices.Contains(job.Spec.Template.Spec.Containers[0].Args, "--set-aside"))
+	const (
+		command  = "recover --data-dir=/data/holdfast --yes --if-lineage=0badcafe"
+		setAside = command + " --set-aside"
+		compared = command + " --snapshot-location=s3://bucket/prod"
+	)
+	for values, want := range map[string]string{"": compared, "recoverIgnoreBackup=true": compared + " --ignore-backup", "backup.location=none": command} {
+		objects := render(t, recoveryValues+","+values)
+		assert.Zero(t, objects["StatefulSet"][0].Spec.Replicas)
+		var commands []string
+		for _, job := range objects["Job"] {
+			commands = append(commands, jobCommands(job)...)
+		}
+		assert.Equal(t, []string{setAside, want, setAside}, commands)
 	}
-	assert.Equal(t, []bool{true, false, true}, setsAside)
 	assert.Empty(t, render(t, "")["Job"])
+}
+
+// jobCommands returns the command lines of a Job, in the order in which they run.
+func jobCommands(job object) (commands []string) {
+	pod := job.Spec.Template.Spec
+	for _, container := range slices.Concat(pod.InitContainers, pod.Containers) {
+		commands = append(commands, strings.Join(container.Args, " "))
+	}
+	return commands
+}
+
+func TestChartBindsRestoreToLineage(t *testing.T) {
+	commands := jobCommands(render(t, "restore.lineage=0badcafe")["Job"][0])
+	require.Len(t, commands, 2)
+	assert.Regexp(t, "^snapshot restore .* --if-lineage=0badcafe --snapshot-location=s3://bucket/prod ", commands[1])
+
+	// Data is set aside only on request, and only once the snapshot has been rebuilt.
+	commands = jobCommands(render(t, "restore.lineage=0badcafe,recoverLineage=0ddba11a")["Job"][0])
+	require.Len(t, commands, 3)
+	assert.Regexp(t, "^snapshot save .* --lineage=0badcafe ", commands[0])
+	assert.Regexp(t, "^recover .* --if-lineage=0ddba11a --set-aside$", commands[1])
+	assert.Regexp(t, "^snapshot restore .* --if-lineage=0ddba11a ", commands[2])
+}
+
+// Argo CD renders every commit as revision 1, and keeps old Jobs by default.
+func TestChartNamesTheJobsOfEachRecoveryDifferently(t *testing.T) {
+	var names []string
+	for _, values := range []string{"", "recoverFrom=store-holdfast-0", "recoverLineage=0ddba11a", "recoverIgnoreBackup=true"} {
+		for _, job := range render(t, recoveryValues+","+values)["Job"] {
+			assert.NotContains(t, names, job.Metadata.Name)
+			names = append(names, job.Metadata.Name)
+		}
+	}
+	assert.Len(t, names, 12)
+}
+
+func TestChartNeverMisreadsLineageAsNumber(t *testing.T) {
+	for _, lineage := range []string{"12345678", "00001234", "1234e567", "12345e01", strings.Repeat("12345678", 4)} {
+		job := render(t, recoveryValues+",recoverLineage="+lineage)["Job"][0]
+		assert.Contains(t, jobCommands(job)[0], "--if-lineage="+lineage+" ")
+	}
+	file := filepath.Join(t.TempDir(), "values.yaml")
+	for _, lineage := range []string{"12345678", "00001234", "12345e03"} {
+		require.NoError(t, os.WriteFile(file, []byte("recoverLineage: "+lineage), 0o600))
+		output, err := helm("template", "recoverFrom=store-holdfast-1", "--values", file)
+		assert.Error(t, err, lineage)
+		assert.Contains(t, output, "quote it")
+	}
 }
 
 func TestChartOptionsTakeEffect(t *testing.T) {

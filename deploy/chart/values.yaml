@@ -91,7 +91,7 @@ podSecurityContext:
   fsGroup: 65532
 
 # Disaster recovery. Setting restore.lineage or recoverFrom STOPS THE CLUSTER, and runs a Job on each volume.
-# Remove the value when the Jobs have completed.
+# Remove these values when the Jobs have completed.
 restore:
   # Fills empty volumes from this lineage of the backup. Quote it, or use --set-string.
   lineage: ""
@@ -99,3 +99,9 @@ restore:
   at: ""
 # Recovers a lost quorum from the volume of this pod, and sets the data of the other pods aside.
 recoverFrom: ""
+# The lineage that the Jobs replace. They leave a volume of any other lineage alone, so a rollback changes no data. Quote it, or
+# use --set-string. recoverFrom requires it. With restore.lineage, it is needed if the backup has a later lineage, or to set the
+# data on the volumes aside.
+recoverLineage: ""
+# Recovers from that pod even if the backup has writes that the pod lacks, and discards those writes.
+recoverIgnoreBackup: false

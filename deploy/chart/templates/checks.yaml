@@ -38,6 +38,20 @@
 {{- if and .Values.restore.lineage .Values.recoverFrom }}
   {{- fail "restore.lineage cannot be combined with recoverFrom" }}
 {{- end }}
+{{- /* --set reads some lineages as integers, which is exact. YAML reads others, such as 0123e456, as floats, which is not. */}}
+{{- $lineage := .Values.recoverLineage | default "" | toString }}
+{{- if or (kindIs "float64" .Values.recoverLineage) (not (regexMatch `^([0-9a-f]{8}|[0-9a-f]{32}|)$` $lineage)) }}
+  {{- fail "recoverLineage must be a string of 8 or 32 hexadecimal digits; quote it, or use --set-string" }}
+{{- end }}
+{{- if and .Values.recoverFrom (not $lineage) }}
+  {{- fail "recoverFrom requires recoverLineage, so that a rollback cannot repeat the recovery; set it to the lineage_id from \"kubectl exec POD -- holdfast status --json\" (see docs/guides/helm.md#recovering-from-quorum-loss)" }}
+{{- end }}
+{{- if and $lineage (not .Values.recoverFrom) (not .Values.restore.lineage) }}
+  {{- fail "recoverLineage requires recoverFrom or restore.lineage; remove it when the Jobs have completed" }}
+{{- end }}
+{{- if and .Values.recoverIgnoreBackup (not .Values.recoverFrom) }}
+  {{- fail "recoverIgnoreBackup requires recoverFrom; remove it when the Jobs have completed" }}
+{{- end }}
 {{- if and .Values.restore.at (not .Values.restore.lineage) }}
   {{- fail "restore.at requires restore.lineage; set both to restore, and remove both afterward" }}
 {{- end }}
@@ -68,5 +82,11 @@
   {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") "holdfast") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
   {{- if and $isOwn (not (dig "status" "succeeded" 0 .)) }}
     {{- fail (printf "the Job %s has not completed; wait for it, or read docs/guides/helm.md#failed-jobs before you delete the Jobs" .metadata.name) }}
+  {{- end }}
+  {{- /* The Jobs would leave that pod's new lineage alone, and both pods would serve as separate clusters. */}}
+  {{- $recovered := dig "metadata" "annotations" "holdfast/recovered-pod" "" . }}
+  {{- $sameLineage := and $lineage (eq (dig "metadata" "annotations" "holdfast/recovered-lineage" "" .) (trunc 8 $lineage)) }}
+  {{- if and $isOwn $sameLineage (ne $recovered $.Values.recoverFrom) }}
+    {{- fail (printf "the Job %s has already recovered this lineage on %s; upgrade without the values to start that cluster (see docs/guides/helm.md#failed-jobs)" .metadata.name $recovered) }}
   {{- end }}
 {{- end }}

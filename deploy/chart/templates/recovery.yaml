@@ -1,11 +1,18 @@
-{{- /* While restore.lineage or recoverFrom is set, a Job takes the place of each member. */}}
+{{- /* While restore.lineage or recoverFrom is set, a Job takes the place of each member. A rollback or an old commit runs the Jobs
+again, so every command is bound to the lineage that it replaces. */}}
 
 {{- /* The spec of one Job. Its argument has the root context, and the name of the member's pod. */}}
 {{- define "holdfast.job" -}}
 {{- $root := .root }}
 {{- $values := $root.Values }}
+{{- $ifLineage := printf "--if-lineage=%v" ($values.recoverLineage | default $values.restore.lineage) }}
+{{- $location := printf "--snapshot-location=%s" $values.backup.location | quote }}
 # The first attempts fail if the member has not stopped yet. Failed pods are kept for their logs.
 backoffLimit: 4
+# A refusal is final. A later attempt would proceed if the backup had become unreachable.
+podFailurePolicy:
+  rules:
+    - {action: FailJob, onExitCodes: {operator: In, values: [4]}}
 template:
   metadata:
     labels: {{ merge (include "holdfast.labels" $root | fromYaml) (dict "app.kubernetes.io/component" "recovery") $values.podLabels | toJson }}
@@ -31,6 +38,11 @@ template:
           - /tmp/store.snap
         env: {{- include "holdfast.env" $root | nindent 10 }}
         {{- include "holdfast.container" $root | nindent 8 }}
+      {{- if $values.recoverLineage }}
+      - name: set-aside
+        args: [recover, --data-dir=/data/holdfast, --yes, {{ $ifLineage }}, --set-aside]
+        {{- include "holdfast.container" $root | nindent 8 }}
+      {{- end }}
     {{- end }}
     containers:
       - name: holdfast
@@ -46,13 +58,21 @@ template:
           - --data-dir=/data/holdfast
           - --name={{ .pod }}
           - --initial-cluster={{ join "," $members }}
+          - {{ $ifLineage }}
+          - {{ $location }}
           - /tmp/store.snap
           {{- else }}
           - recover
           - --data-dir=/data/holdfast
           - --yes
+          - {{ $ifLineage }}
           {{- if ne .pod $values.recoverFrom }}
           - --set-aside
+          {{- else if ne $values.backup.location "none" }}
+          - {{ $location }}
+          {{- if $values.recoverIgnoreBackup }}
+          - --ignore-backup
+          {{- end }}
           {{- end }}
         env: {{- include "holdfast.env" $root | nindent 10 }}
           {{- end }}
@@ -68,10 +88,13 @@ template:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  # A Job cannot be changed, and one that remains from a failed upgrade would not run again.
-  name: {{ $pod }}-{{ $action }}-{{ print $.Release.Revision $spec | sha256sum | trunc 6 }}
+  # A Job cannot be changed, and one that remains would not run again. Under Argo CD, the revision is always 1.
+  name: {{ $pod }}-{{ $action }}-{{ list $.Release.Revision $.Values.recoverFrom $.Values.recoverIgnoreBackup $spec | toJson | sha256sum | trunc 6 }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "holdfast.labels" $ | nindent 4 }}
+  {{- if eq $action "recover" }}
+  annotations: {holdfast/recovered-pod: {{ $pod }}, holdfast/recovered-lineage: {{ toString $.Values.recoverLineage | trunc 8 | quote }}}
+  {{- end }}
 spec: {{- $spec | trim | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -105,9 +105,11 @@ func testLifeCycle(r *release) {
 	// With five members, a member other than the survivor can have data too.
 	r.upgrade("replicaCount=5")
 	r.awaitHealthy(5)
-	r.recoverQuorum()
+	recovery := r.recoverQuorum()
 	r.requireWrites()
 	r.whileWriting("recovered", func() {})
+	r.rollBack(recovery)
+	r.restoreAfterRefusal()
 
 	r.restoreAfterTotalLoss()
 	stopGuest()
@@ -247,8 +249,9 @@ func (r *release) volumeFiles(member int, pattern string) []string {
 	return files
 }
 
-// recoverQuorum loses three of five volumes, and recovers from the survivor with the most recent log.
-func (r *release) recoverQuorum() {
+// recoverQuorum loses three of five volumes, and recovers from the survivor with the most recent log. It returns the
+// revision of the release that did so.
+func (r *release) recoverQuorum() (revision string) {
 	r.loseVolumes(0, 1, 2)
 	lastEntry := func(member int) (termAndIndex []int) {
 		text := r.shell(fmt.Sprintf("kubectl exec holdfast-%d -- holdfast snapshot save --stale - >stale.snap; holdfast snapshot inspect stale.snap", member))
@@ -264,16 +267,69 @@ func (r *release) recoverQuorum() {
 		survivor, other = other, survivor
 	}
 
+	values := "replicaCount=5,recoverLineage=" + r.lineage(survivor) + ",recoverFrom=holdfast-"
+
 	// A wrong choice must leave the data recoverable. Helm no longer tracks the Jobs of an upgrade that has timed out.
-	r.shell("! " + r.helmLine("replicaCount=5,recoverFrom=holdfast-0") + " --wait --wait-for-jobs --timeout 5s")
+	r.shell("! " + r.helmLine(values+"0") + " --wait --wait-for-jobs --timeout 5s")
 	awaitOutput(r.t, "no cluster data found", logsOfJobs...)
 	require.Eventually(r.t, func() bool { return len(r.volumeFiles(survivor, "left-*/member/id")) == 1 }, stepTimeout, time.Second)
 	r.abandonJobs()
 
-	r.runJobs(r.helmLine(fmt.Sprint("replicaCount=5,recoverFrom=holdfast-", survivor)))
+	r.runJobs(r.helmLine(fmt.Sprint(values, survivor)))
+	revision = r.revision()
+	require.Contains(r.t, r.shell(strings.Join(logsOfJobs, " ")+" --tail=-1"), "The backup has no writes that this member lacks")
+	require.Contains(r.t, r.shell("! "+r.helmLine(fmt.Sprint(values, other))), "has already recovered this lineage")
 	r.upgrade("replicaCount=5")
 	r.awaitHealthy(5)
 	require.NotEmpty(r.t, r.volumeFiles(other, "left-*/member/log/*"), "the other survivor's data was deleted")
+	return revision
+}
+
+// lineage returns the lineage of a member, which needs no quorum.
+func (r *release) lineage(member int) string {
+	return r.find(`"lineage_id": *"(\w{8})`, r.shell(fmt.Sprintf("kubectl exec holdfast-%d -- holdfast status --json | grep lineage_id", member)))
+}
+
+func (r *release) revision() string {
+	return r.find(`REVISION: (\d+)`, r.shell(*helm+" status holdfast"))
+}
+
+// rollBack returns to a revision that has Jobs, and starts the cluster again. No Job may change a volume.
+func (r *release) rollBack(revision string) {
+	before := r.lineage(0)
+	r.runJobs(*helm + " rollback holdfast " + revision)
+	logs := r.shell(strings.Join(logsOfJobs, " ") + " --prefix --tail=-1")
+	for i := range 5 {
+		require.Regexp(r.t, fmt.Sprintf(`holdfast-%d-\S+/holdfast. Nothing was changed, because .* another lineage`, i), logs)
+	}
+	r.upgrade("replicaCount=5")
+	r.awaitHealthy(5)
+	require.Equal(r.t, before, r.lineage(0))
+	r.requireWrites()
+}
+
+// restoreAfterRefusal tries to recover a member that has missed a write in the backup, and then restores the backup instead.
+func (r *release) restoreAfterRefusal() {
+	lineage := r.lineage(0)
+	r.shell("kubectl scale statefulset holdfast --replicas=4; kubectl wait --for=delete pod/holdfast-4 --timeout=2m")
+	r.whileWriting("missed", func() {})
+	r.shell("kubectl exec holdfast-0 -- holdfast snapshot take")
+	r.stopMembers()
+
+	values := "replicaCount=5,recoverLineage=" + lineage
+	r.shell(r.helmLine(values + ",recoverFrom=holdfast-4"))
+	r.shell("kubectl wait --for=condition=failed --timeout 5m $(kubectl get jobs -o name | grep holdfast-4-recover)")
+	awaitOutput(r.t, "the backup has writes that this member lacks", logsOfJobs...)
+	require.NotEmpty(r.t, r.volumeFiles(4, "member/log/*"))
+	r.abandonJobs()
+
+	r.runJobs(r.helmLine(values) + " --set-string restore.lineage=" + lineage)
+	revision := r.revision()
+	r.upgrade("replicaCount=5")
+	r.awaitHealthy(5)
+	require.NotEmpty(r.t, r.volumeFiles(4, "left-"+lineage+"/member/log/*"), "the survivor's data was deleted")
+	r.whileWriting("restored-instead", func() {})
+	r.rollBack(revision)
 }
 
 var logsOfJobs = []string{"kubectl", "logs", "--selector=app.kubernetes.io/component=recovery", "--all-containers"}
