@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/node/backup/replay"
+	"holdfast/node/backup/schedule"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -100,6 +101,19 @@ func TestNewLeaderReplacesSnapshotOfFormerLeader(t *testing.T) {
 		c.remove("*")
 		time.Sleep(noticeTime)
 		c.requireBackup(revision, 0)
+	})
+}
+
+func TestRestartedMemberReplacesNewestSnapshot(t *testing.T) {
+	forEachLocation(t, 1, func(t *testing.T, c *backedUpCluster) {
+		c.restart(func(cfg *schedule.Config) { cfg.Interval = 10 * time.Second })
+		snapshots := c.files("*.snap")
+		require.Len(t, snapshots, 2)
+		c.restart(func(cfg *schedule.Config) {
+			cfg.Interval = 24 * time.Hour
+			c.remove(filepath.Base(snapshots[1]))
+		})
+		assert.Len(t, c.files("*.snap"), 2)
 	})
 }
 

@@ -2,8 +2,8 @@
 // between them, and deletes old files. Package replay defines the files and reads them.
 //
 // Every member runs the schedule, but only the leader saves snapshots. The time of the last success is replicated, so a
-// restart or leader change neither skips nor repeats a snapshot. If two members briefly both act as leader, the result
-// is one extra snapshot.
+// restart or leader change skips no snapshot, and repeats none that is in the leader's location. If two members briefly both act
+// as leader, the result is one extra snapshot.
 //
 // The log is read from the member's disk, and is never retained for the backup. A location that is slow or unreachable
 // therefore costs neither time nor memory, but leaves a gap once the entries are compacted. An extra snapshot ends the gap.

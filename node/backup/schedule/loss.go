@@ -94,11 +94,11 @@ func compareNewest(known *newestSnapshot, found []replay.Snapshot) (newest newes
 
 // lacksRecorded reports whether a listing lacks the last scheduled snapshot, which a former leader may have saved.
 func (s *Schedule) lacksRecorded(found []replay.Snapshot, recorded time.Time) bool {
-	switch {
-	case recorded.IsZero():
+	members, _, _ := s.replica.Cluster()
+	// The former leader may have another directory. An uploader then fills in this one, or saves the base that it needs.
+	mayBeElsewhere := s.cfg.Dir != "" && len(members) > 1 && s.cfg.LogInterval > 0
+	if recorded.IsZero() || mayBeElsewhere {
 		return false
-	case s.cfg.Dir != "": // the former leader may have another directory, and an uploader saves the base that it needs
-		return len(found) == 0 && s.cfg.LogInterval == 0
 	}
 	recorded = recorded.Truncate(time.Millisecond) // as in the names
 	return !slices.ContainsFunc(found, func(saved replay.Snapshot) bool { return !saved.Time.Before(recorded) })

@@ -1,25 +1,34 @@
 package bucket
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/xml"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 )
 
-// maxErrorBytes is the maximum size of a download that is checked for being an error document.
+// maxErrorBytes is the size from which a download cannot be an error document.
 const maxErrorBytes = 4 << 10
 
 // isListing reports whether a request lists objects.
 func isListing(r *http.Request) bool { return r.URL.Query().Has("list-type") }
 
-// isObjectContent reports whether a response is a download that is too large to be an error document.
+// isObjectContent reports whether a response is a download that is too large to be an error document. Such a document has no
+// Content-Length if its status was sent early, so this buffers the beginning of the body.
 func isObjectContent(r *http.Request, response *http.Response) bool {
 	if r.Method != http.MethodGet || isListing(r) || response.StatusCode >= http.StatusMultipleChoices {
 		return false
 	}
-	return response.StatusCode != http.StatusOK || response.ContentLength < 0 || response.ContentLength > maxErrorBytes
+	buffered := bufio.NewReaderSize(response.Body, maxErrorBytes)
+	response.Body = struct {
+		io.Reader
+		io.Closer
+	}{buffered, response.Body}
+	_, err := buffered.Peek(maxErrorBytes) // the next read repeats an error
+	return err == nil
 }
 
 // checkSuccess checks the content of a response that has status 200. S3 sends that status before it knows the result, and a

@@ -21,6 +21,9 @@ func respondWith(body string, attempts int, matches func(*http.Request) bool) fu
 		_, _ = io.Copy(io.Discard, r.Body) // the client reports a broken connection
 		w.Header().Set("ETag", `"1"`)
 		w.Header().Set("Last-Modified", "Sat, 01 Jan 2000 00:00:00 GMT")
+		if number%2 == 0 { // the status precedes the result, whose length is unknown
+			_ = http.NewResponseController(w).Flush() // the client reports a broken connection
+		}
 		_, _ = io.WriteString(w, body)
 		return true
 	}
