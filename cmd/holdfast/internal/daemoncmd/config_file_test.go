@@ -89,6 +89,9 @@ func TestConfigFileIsEquivalentToFlags(t *testing.T) {
 		{text: "client-cert-auth: true\nclient-transport-security: {client-cert-auth: false}", flags: "--client-cert-auth", named: "client-cert-auth"},
 		{text: "client-transport-security: {tls-min-version: TLS1.3}", flags: "--tls-min-version=TLS1.3", named: "client-transport-security.tls-min-version"},
 		{text: "client-transport-security: {trusted-ca-file: ca, <<: {trusted-ca-file: ''}}", flags: "--trusted-ca-file=ca", named: "client-transport-security.trusted-ca-file"},
+		{text: "listen-client-urls: https://127.0.0.1:1\nclient-transport-security: {auto-tls: true, trusted-ca-file: ca}",
+			flags: "--listen-client-urls=https://127.0.0.1:1 --auto-tls --trusted-ca-file=ca", named: "trusted-ca-file"},
+		{text: "peer-transport-security: {auto-tls: true}", flags: "--peer-auto-tls", named: "peer-transport-security"},
 		{text: "---\n---\nhost-whitelist: h", flags: "--host-whitelist=h", named: "host-whitelist"},
 
 		// A flag overrides the file, unless that removes a protection.

@@ -107,6 +107,9 @@ func (p *optionParser) defaultPeerTLSMode(o *Options, auto bool) string {
 		return peerTLSOff
 	}
 	if files.CertFile != "" || files.ClientCertFile != "" || auto || p.securePeers {
+		if onlyHTTP && p.etcdFile {
+			p.warn("peer TLS: peer-transport-security is in effect, although etcd ignores it with http:// peer URLs; to match etcd, remove the section")
+		}
 		return peerTLSRequire
 	}
 	return peerTLSOff

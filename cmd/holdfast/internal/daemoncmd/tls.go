@@ -71,6 +71,9 @@ func (p *optionParser) tlsOptions(o *Options) {
 		years := max(p.upperBound("self-signed-cert-validity", maxAutoTLSYears), 1)
 		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
 	}
+	if o.AutoTLS && config.VerifyClients && p.etcdFile {
+		p.warn("auto-tls: trusted-ca-file is in effect, although etcd ignores it with a self-signed certificate; to match etcd, remove the key")
+	}
 	if o.CertificateUsers && !usesTLS {
 		// etcd accepts this, so a static member does too. A server with data keeps serving the clients that it has.
 		if o.Mode == node.ModeServer && !hasData(o.DataDir) {
