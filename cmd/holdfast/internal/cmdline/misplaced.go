@@ -29,7 +29,7 @@ func (s *scanner) checkInformational(args []string, valid bool) error {
 	_, hasHelp := s.line.flags[cli.HelpFlag.Names()[0]]
 	undefined := s.line.Undefined
 	switch {
-	case cmd == s.app && isFlag(undefined, cli.VersionFlag) && len(s.rest) > 0 && !slices.ContainsFunc(s.rest, isHelpFlag):
+	case cmd == s.app && isFlag(undefined, cli.VersionFlag) && len(s.rest) > 0:
 		return s.usage("%s must be the last argument, and cannot be combined with a command", undefined)
 	case !hasHelp || cmd.Name == "help" || undefined == "completion":
 		return nil
