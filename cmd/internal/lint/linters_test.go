@@ -166,7 +166,7 @@ func (l *linters) buildOf(name string) (_ goBuild, needed bool) {
 		}
 	}
 	host := build.Default.GOOS + "/" + build.Default.GOARCH
-	for _, platform := range []string{host, "wasip1/wasm", "linux/amd64", "darwin/arm64", "linux/arm64", "linux/arm", "windows/amd64"} {
+	for _, platform := range []string{host, "linux/amd64", "darwin/arm64", "wasip1/wasm", "linux/arm64", "linux/arm", "windows/amd64"} {
 		for i, tags := range tagSets {
 			b := goBuild{dir: filepath.Dir(name), tags: strings.Join(tags, ",")}
 			b.goos, b.goarch, _ = strings.Cut(platform, "/")
@@ -198,6 +198,9 @@ func (l *linters) checkGo(b goBuild, files []string) {
 		siblings, err := fs.Glob(os.DirFS(filepath.Join(l.root, b.dir)), "*.go")
 		require.NoError(l.t, err)
 		targets = slices.DeleteFunc(siblings, func(name string) bool { return strings.HasSuffix(name, "_test.go") || !b.includes(l.root, name) })
+	}
+	if b.goos == "wasip1" {
+		b.tags += ",nacl" // selects the file of go-sockaddr that sim/build selects with a patch
 	}
 	env := []string{"env", "GOGC=400", "GOOS=" + b.goos, "GOARCH=" + b.goarch}
 	l.run(b.dir, files, slices.Concat(env, []string{"go", "vet", "-tags=" + b.tags}, targets)...)
@@ -244,6 +247,7 @@ func TestLintersRejectBadFilesOfEachKind(t *testing.T) {
 		"vet/host_test.go":            {"package p\n\nvar _ = hostOnly\n"},
 		"types/b.go":                  {"//go:build !unix\n\npackage p\n\nvar _ int = \"\"\n", "b.go:5:13: cannot use"},
 		"tag/c_test.go":               {"//go:build linux && unheard && !gate\n\n" + unused, "c_test.go:5:6: func unused"},
+		"mac/good_other.go":           {"//go:build !linux\n\npackage p\n\nimport \"syscall\"\n\nvar _ = syscall.Getpgrp\n"},
 		"testdata/d.go":               {unused, "d.go:3:6: func unused"},
 		"other/go.mod":                {goMod + "\nrequire unused v1.0.0\n\nreplace unused => ../\n", "-require unused"},
 		"other/nested/go.mod":         {goMod},
