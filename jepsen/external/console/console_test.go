@@ -92,6 +92,7 @@ func startCluster(t *testing.T) string {
 	backups := t.TempDir()
 	holdfast, err := process.BuildHoldfast(dir)
 	require.NoError(t, err)
+	t.Setenv("PATH", filepath.Dir(holdfast.Path)+":"+os.Getenv("PATH")) // for the commands that the console shows
 	cluster, err := process.StartCluster(t.Context(), holdfast, dir, 3,
 		"--backup-dirs", backups, "--snapshot-location", filepath.Join(dir, "snapshots"))
 	require.NoError(t, err)
