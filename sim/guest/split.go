@@ -30,7 +30,7 @@ func splitBrain(args []string) error {
 		d.oldMajorityReturns, d.oldMajorityReturns, d.emptiedFirstNode, d.emptiedFirstNode, d.packageStartedFirst,
 		d.simultaneousBootstrap, d.recoveredCopy, d.reusedAddress, d.lateOldMember, d.addedElsewhere,
 		d.runningCopy, d.movedMember, d.copyAtReusedIP, d.clonedBackup,
-		d.trialBeforeProduction, d.missingPassword, d.emptiedNextToBackup)
+		d.trialBeforeProduction, d.missingPassword, d.emptiedNextToBackup, d.survivorBehindBackup)
 	scenario()
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"holdfast/node/health"
 )
 
-// This file has the scenarios of a split-brain drill in which new nodes must not form the cluster that they could: one without
-// authentication, or an empty one next to a backup.
+// This file has the scenarios of a split-brain drill in which nodes must not form the cluster that they could: one without
+// authentication, or one that lacks the writes in a backup.
 
 // newHosts returns hosts for one cluster. They do not list each other yet.
 func (d *splitDrill) newHosts(count int) (hosts []*host) {
@@ -94,6 +94,25 @@ func (d *splitDrill) emptiedNextToBackup() {
 	d.expectSnapshot(original[0], nil)
 	d.stop(original...)
 	d.expectNoMember(start())
+}
+
+// survivorBehindBackup forces a new cluster from a member that has missed writes in the backup, and then from one that has them.
+func (d *splitDrill) survivorBehindBackup() {
+	hosts := d.newHosts(3)
+	for _, h := range hosts {
+		h.peers = hosts
+		h.location = "/" // see clonedBackup
+	}
+	stale, current := hosts[0], hosts[1]
+	d.start(hosts...)
+	d.awaitVoters(hosts)
+	d.stop(stale)
+	d.createKey(current)
+	d.expectSnapshot(current, nil)
+	d.stop(hosts...)
+	stale.force = true
+	d.expectFailedStart(stale, node.ErrBehindBackup)
+	d.forceNewCluster(current)
 }
 
 // expectNever checks for meetingTime that none of the hosts meets a condition.
