@@ -158,12 +158,16 @@ func checkSaveKey(ctx context.Context, cmd *cli.Command, c *client.Client, name 
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	list, err := decodeResponse[inspect.Snapshots](c.GetLong(ctx, "/v1/scheduled-snapshots", nil))
+	isBackupBucket := err == nil && list.Schedule != nil && bucketOf(list.Schedule.Location) == destination
+	if isBackupBucket && len(list.Members) == 0 { // a member reports its encryption only with its listing
+		err = errors.New("no member can list it")
+	}
 	if err != nil {
 		return commandError("snapshot save", name, fmt.Errorf("cannot check whether the cluster encrypts this bucket: %w", err),
 			"nothing was saved; try again, specify --"+keyFileFlagName+", or save to a local file")
 	}
 	encrypts := slices.ContainsFunc(list.Members, func(m inspect.BackupMember) bool { return m.Encrypted })
-	if encrypts && list.Schedule != nil && bucketOf(list.Schedule.Location) == destination {
+	if encrypts && isBackupBucket {
 		return commandError("snapshot save", name, errors.New("the cluster encrypts its backup in this bucket, but no key was specified"),
 			keyAdvice(cmd, replay.ErrNoKey, ""))
 	}

@@ -87,8 +87,7 @@ func dropsProtection(flag, inFile string, override any) bool {
 // checkBitnamiPassword rejects the variables with which Bitnami's image of etcd enables authentication. Ignoring them
 // would create an open cluster. They have no effect on a member that has data.
 func (p *optionParser) checkBitnamiPassword(o *Options) {
-	hasData := node.HasMember(o.DataDir) || node.HasEtcdData(o.DataDir)
-	if p.err != nil || o.InitialRootPassword != "" || o.Mode == node.ModeClient || hasData {
+	if p.err != nil || o.InitialRootPassword != "" || o.Mode == node.ModeClient || o.hasMember() {
 		return
 	}
 	const flag = "initial-root-password-file"

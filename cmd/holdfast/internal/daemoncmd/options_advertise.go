@@ -77,7 +77,7 @@ func (p *optionParser) peerOptions(o *Options) {
 	o.AdvertisePeerURLs = withListedHosts(advertised, listedURLs)
 	o.DefaultPeerURLs = p.optional(flag) == ""
 	agree := slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listedURLs))
-	if agree || node.HasMember(o.DataDir) || node.HasEtcdData(o.DataDir) {
+	if agree || o.hasMember() {
 		return
 	}
 	listsOnlyDefault := len(o.InitialCluster) == 1 && slices.Equal(listedURLs, []string{EtcdDefaultPeerURL})

@@ -48,6 +48,10 @@ func defaultDataDirs(name string) (own, etcd string) {
 	return name + namedDirSuffix, name + etcdDirSuffix
 }
 
+// hasMember reports whether the data directory holds a member of Holdfast or of etcd. A server that has only waited for its
+// cluster has none.
+func (o *Options) hasMember() bool { return node.HasMember(o.DataDir) || node.HasEtcdData(o.DataDir) }
+
 // hasData reports whether dir may hold a member of Holdfast or of etcd, or a restored snapshot. That includes a
 // directory that is unreadable, links to an unmounted disk, or was being converted.
 func hasData(dir string) bool {

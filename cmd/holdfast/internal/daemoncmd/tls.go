@@ -76,7 +76,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 	}
 	if o.CertificateUsers && !usesTLS {
 		// etcd accepts this, so a static member does too. A server with data keeps serving the clients that it has.
-		if o.Mode == node.ModeServer && !hasData(o.DataDir) {
+		if o.Mode == node.ModeServer && !o.hasMember() {
 			p.fail("client-cert-auth", "no listener uses TLS, so clients could connect without a certificate",
 				"use https:// in --listen-client-urls, or remove this setting")
 		}
