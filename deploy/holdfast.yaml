@@ -11,7 +11,7 @@ name: n1
 data-dir: /var/lib/holdfast
 
 # These three settings are the same on all members. The cluster is created when three new
-# servers have found each other. After that, bootstrap-expect has no effect.
+# servers have found each other. Servers that have data never create another one.
 server: true
 bootstrap-expect: 3
 retry-join: [10.0.0.1, 10.0.0.2, 10.0.0.3]
