@@ -29,8 +29,9 @@ func statusCommand() *cli.Command {
 			"  healthy    there is a leader, and every voter has all committed entries\n" +
 			"  degraded   reads and writes succeed, but a voter is unreachable or lagging, a restore is running,\n" +
 			"             a disk, the network or a CPU is slow, a member is too small, the members' flags disagree,\n" +
-			"             the store uses 80% of its quota, a certificate expires soon, the backup is behind, or a\n" +
-			"             member could not continue the backup as the leader\n" +
+			"             the store uses 80% of its quota, a certificate expires soon, the backup is behind, a\n" +
+			"             member could not continue the backup as the leader, or authentication is disabled despite\n" +
+			"             a root password file\n" +
 			"  unhealthy  there is no leader\n" +
 			"  error      member states have diverged\n" +
 			"  unknown    the node is not part of a cluster\n\n" +
