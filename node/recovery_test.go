@@ -16,6 +16,8 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
 	"holdfast/node/backup/schedule"
+	"holdfast/node/bootstrap"
+	"holdfast/node/gossip"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -210,9 +212,12 @@ func TestRecoveryDetectsThatAnotherMemberWasRecovered(t *testing.T) {
 		c.Nodes[0].Config.ForceNewCluster = true
 		c.Nodes[0].Start()
 		time.Sleep(time.Minute)
+		later := replay.LineageName(c.Nodes[0].Member().Applied().Lineage)
 		c.stopAll()
 		assert.ErrorIs(t, checkBackup(t, c.Nodes[1], c.location()), node.ErrBehindBackup)
-		assert.NoError(t, checkBackup(t, c.Nodes[2], c.location()), "the later lineage may be unrelated")
+		err = checkBackup(t, c.Nodes[2], c.location())
+		assert.ErrorIs(t, err, node.ErrBackupNotChecked, "the later lineage may be unrelated")
+		assert.ErrorContains(t, err, "has the later lineage "+later)
 	})
 }
 
@@ -243,6 +248,38 @@ func TestForceNewClusterChangesNothingBehindEncryptedBackup(t *testing.T) {
 			c.write(1, 2*logInterval)
 			survivor.Stop()
 		}
+	})
+}
+
+func TestBootstrapRecoversOnlyMemberThatIsNotBehindBackup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		current := c.Leader().Config.DataDir
+		n := c.loseWithStaleSurvivor(func() { c.write(1, 0) })
+		stale := n.Config
+		before := memberFiles(t, n)
+
+		n.Config.DataDir = t.TempDir()
+		n.Config.Initial = nil
+		n.Config.Mode = node.ModeServer
+		n.Config.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
+			return gossip.Start(c, gossip.Options{RequireTLS: true}) // the test's network has no UDP
+		}
+		require.NoError(t, n.TryStart())
+		recoverFrom := func(dir string) bootstrap.Status {
+			require.NoError(t, n.Bootstrap().Start(bootstrap.RecoverCluster, func() (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
+				return &bootstrap.Request{RecoveryFilename: dir}, nil, nil
+			}))
+			time.Sleep(time.Minute)
+			return n.Bootstrap().Status()
+		}
+		status := recoverFrom(stale.DataDir)
+		require.Equal(t, bootstrap.PathFailed, status.Code, status)
+		require.Contains(t, status.Details["reason"], node.ErrBehindBackup.Error())
+		require.Equal(t, before, memberFiles(t, &clustertest.Node{Config: stale}))
+
+		status = recoverFrom(current)
+		require.Equal(t, bootstrap.Completed, status.State, status)
 	})
 }
 

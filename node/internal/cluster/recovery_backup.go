@@ -43,7 +43,14 @@ func (r *Recovery) CheckBackup(ctx context.Context, location BackupLocation) err
 	}
 	limited, cancel := context.WithTimeoutCause(ctx, backupCheckTimeout, fmt.Errorf("no result within %v", backupCheckTimeout))
 	defer cancel()
-	finding, err := r.compareWithBackup(limited, location)
+	var finding *newerBackup
+	successor, err := readBackup(limited, location, func(storage backup.Storage) (*replay.Lineage, error) {
+		catalog, err := replay.ListSnapshots(limited, storage)
+		return catalog.Successor(r.Lineage), err
+	})
+	if err == nil {
+		finding, err = r.compareWithBackup(limited, location, successor)
+	}
 	switch name := backup.Redacted(location.Name); {
 	case ctx.Err() != nil:
 		return fmt.Errorf("compare the member with its backup: %w", ctx.Err())
@@ -51,6 +58,9 @@ func (r *Recovery) CheckBackup(ctx context.Context, location BackupLocation) err
 		return fmt.Errorf("%w: %s", ErrBehindBackup, finding.describe(r, name, err))
 	case err != nil:
 		return fmt.Errorf("%w: %s: %v", ErrBackupNotChecked, name, err)
+	case successor != nil: // it may be unrelated, such as an empty cluster that formed by mistake
+		return fmt.Errorf("%w beyond lineage %s: %s has the later lineage %s, whose writes this member may lack",
+			ErrBackupNotChecked, r.Lineage, name, successor.Name)
 	}
 	return nil
 }
@@ -73,18 +83,13 @@ func (b *newerBackup) describe(r *Recovery, location string, readErr error) stri
 }
 
 // compareWithBackup returns the backup if it is newer than the member. It also returns the error that has ended the comparison early.
-func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocation) (*newerBackup, error) {
+// successor is the backup's later lineage, or nil.
+func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocation, successor *replay.Lineage) (*newerBackup, error) {
 	lineage := r.Lineage
 	wasSetAside := r.dir != r.target.Path()
 	files, err := readBackup(ctx, location, func(storage backup.Storage) (*replay.Lineage, error) {
-		if wasSetAside { // typically because another member was recovered
-			catalog, err := replay.ListSnapshots(ctx, storage)
-			if err != nil {
-				return nil, err
-			}
-			if successor := catalog.Successor(lineage); successor != nil {
-				return replay.ListLineage(ctx, storage, successor.Name)
-			}
+		if wasSetAside && successor != nil { // typically because another member was recovered
+			return replay.ListLineage(ctx, storage, successor.Name)
 		}
 		return replay.ListLineage(ctx, storage, lineage)
 	})
