@@ -38,7 +38,8 @@ sudo() {
 	if [ "$1" = -u ]; then shift 2; fi
 	case $1 in
 	systemctl) "$@" ;;
-	systemd-run)
+	systemd-run) # the recovery from quorum loss, after which machine 3 is a new one
+		rm -r m3/var/lib/holdfast
 		while [ "$1" != holdfast ]; do shift; done
 		env -i PATH="$PATH" "$@" ;;
 	install) eval mkdir -p "\${$#}" ;;
