@@ -45,3 +45,6 @@ func RecoverySource(dir string) string { return datadir.CompleteCopy(dir) }
 // CheckLineage returns nil if dir holds no member, or a member whose lineage begins with the given hexadecimal digits. Every
 // recovery and restore begins a new lineage, so a caller can avoid repeating one. The error may wrap ErrOtherLineage or ErrNoLineage.
 func CheckLineage(dir, prefix string) error { return cluster.CheckLineage(dir, prefix) }
+
+// JustRecovered reports whether dir holds a member that was recovered, and has not started since.
+func JustRecovered(dir string) (bool, error) { return cluster.JustRecovered(dir) }

@@ -189,14 +189,14 @@ func jobCommands(job object) (commands []string) {
 func TestChartBindsRestoreToLineage(t *testing.T) {
 	commands := jobCommands(render(t, "restore.lineage=0badcafe")["Job"][0])
 	require.Len(t, commands, 2)
-	assert.Regexp(t, "^snapshot restore .* --if-lineage=0badcafe --snapshot-location=s3://bucket/prod ", commands[1])
+	assert.Regexp(t, "^snapshot save .* --data-dir=/data/holdfast --if-lineage=0badcafe ", commands[0])
+	assert.Regexp(t, "^snapshot restore .* --if-lineage=0badcafe /tmp/store.snap$", commands[1])
 
-	// Data is set aside only on request, and only once the snapshot has been rebuilt.
+	// Data is set aside only on request, and only once the backup has been checked and rebuilt.
 	commands = jobCommands(render(t, "restore.lineage=0badcafe,recoverLineage=0ddba11a")["Job"][0])
-	require.Len(t, commands, 3)
-	assert.Regexp(t, "^snapshot save .* --lineage=0badcafe ", commands[0])
-	assert.Regexp(t, "^recover .* --if-lineage=0ddba11a --set-aside$", commands[1])
-	assert.Regexp(t, "^snapshot restore .* --if-lineage=0ddba11a ", commands[2])
+	require.Len(t, commands, 2)
+	assert.Regexp(t, "^snapshot save .* --lineage=0badcafe --data-dir=/data/holdfast --if-lineage=0ddba11a ", commands[0])
+	assert.Regexp(t, "^snapshot restore .* --if-lineage=0ddba11a --set-aside ", commands[1])
 }
 
 // Argo CD renders every commit as revision 1, and keeps old Jobs by default.

@@ -83,9 +83,10 @@
   {{- if and $isOwn (not (dig "status" "succeeded" 0 .)) }}
     {{- fail (printf "the Job %s has not completed; wait for it, or read docs/guides/helm.md#failed-jobs before you delete the Jobs" .metadata.name) }}
   {{- end }}
-  {{- /* The Jobs would leave that pod's new lineage alone, and both pods would serve as separate clusters. */}}
+  {{- /* The Jobs would leave that pod's new lineage alone, and it would serve separately from the other pods. */}}
   {{- $recovered := dig "metadata" "annotations" "holdfast/recovered-pod" "" . }}
-  {{- $sameLineage := and $lineage (eq (dig "metadata" "annotations" "holdfast/recovered-lineage" "" .) (trunc 8 $lineage)) }}
+  {{- $replaced := $lineage | default $.Values.restore.lineage | trunc 8 }}
+  {{- $sameLineage := and $replaced (eq (dig "metadata" "annotations" "holdfast/recovered-lineage" "" .) $replaced) }}
   {{- if and $isOwn $sameLineage (ne $recovered $.Values.recoverFrom) }}
     {{- fail (printf "the Job %s has already recovered this lineage on %s; upgrade without the values to start that cluster (see docs/guides/helm.md#failed-jobs)" .metadata.name $recovered) }}
   {{- end }}

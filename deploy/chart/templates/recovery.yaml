@@ -6,7 +6,6 @@ again, so every command is bound to the lineage that it replaces. */}}
 {{- $root := .root }}
 {{- $values := $root.Values }}
 {{- $ifLineage := printf "--if-lineage=%v" ($values.recoverLineage | default $values.restore.lineage) }}
-{{- $location := printf "--snapshot-location=%s" $values.backup.location | quote }}
 # The first attempts fail if the member has not stopped yet. Failed pods are kept for their logs.
 backoffLimit: 4
 # A refusal is final. A later attempt would proceed if the backup had become unreachable.
@@ -35,14 +34,11 @@ template:
           {{- with $values.restore.at }}
           - {{ printf "--at=%s" . | quote }}
           {{- end }}
+          - --data-dir=/data/holdfast
+          - {{ $ifLineage }}
           - /tmp/store.snap
         env: {{- include "holdfast.env" $root | nindent 10 }}
         {{- include "holdfast.container" $root | nindent 8 }}
-      {{- if $values.recoverLineage }}
-      - name: set-aside
-        args: [recover, --data-dir=/data/holdfast, --yes, {{ $ifLineage }}, --set-aside]
-        {{- include "holdfast.container" $root | nindent 8 }}
-      {{- end }}
     {{- end }}
     containers:
       - name: holdfast
@@ -59,7 +55,9 @@ template:
           - --name={{ .pod }}
           - --initial-cluster={{ join "," $members }}
           - {{ $ifLineage }}
-          - {{ $location }}
+          {{- if $values.recoverLineage }}
+          - --set-aside
+          {{- end }}
           - /tmp/store.snap
           {{- else }}
           - recover
@@ -69,7 +67,7 @@ template:
           {{- if ne .pod $values.recoverFrom }}
           - --set-aside
           {{- else if ne $values.backup.location "none" }}
-          - {{ $location }}
+          - {{ printf "--snapshot-location=%s" $values.backup.location | quote }}
           {{- if $values.recoverIgnoreBackup }}
           - --ignore-backup
           {{- end }}

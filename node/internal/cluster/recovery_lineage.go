@@ -51,3 +51,17 @@ func CheckLineage(dir, prefix string) error {
 	}
 	return nil
 }
+
+// JustRecovered reports whether dir holds a member that was recovered, and has not started since. It neither locks nor modifies
+// the directory.
+func JustRecovered(dir string) (bool, error) {
+	id, hasLog, err := datadir.LoadDamagedIdentity(dir)
+	if err != nil || !hasLog || len(id.HadLog) > 0 { // a recovery clears HadLog, and a running member fills it
+		return false, err
+	}
+	member, err := replica.ReadDamaged(datadir.RaftPath(dir))
+	if err != nil {
+		return false, withDiskAdvice(err)
+	}
+	return len(member.State.Members()) == 1 && len(member.State.View().Recoveries) > 0, nil
+}

@@ -44,11 +44,17 @@ func TestLineageChangesOnlyWithCompleteRecovery(t *testing.T) {
 				require.ErrorIs(t, err, ErrOtherLineage, "step %d", step)
 			}
 			require.ErrorIs(t, runJob(), ErrOtherLineage, "step %d", step)
+			justRecovered, err := JustRecovered(cfg.DataDir)
+			require.NoError(t, err)
+			require.True(t, justRecovered, "step %d", step)
 
 			m := start(t, cfg)
 			requireKeys(t, m, keys...)
 			requireMemberCount(t, m, 1)
 			m.closeOnce(t)
+			justRecovered, err = JustRecovered(cfg.DataDir)
+			require.NoError(t, err)
+			require.False(t, justRecovered, "step %d", step)
 		}
 	})
 }

@@ -1,15 +1,12 @@
 package ctl
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"regexp"
 
-	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/internal/program"
 	"holdfast/node"
-	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
 )
@@ -51,42 +48,48 @@ func skipUnlessLineage(cmd *cli.Command, dir string) (skipped bool, _ error) {
 	return false, err
 }
 
-// skipRepeatedRestore is like skipUnlessLineage for an offline restore. An empty directory cannot show that the lineage has been
-// replaced already, so the backup decides.
-func skipRepeatedRestore(ctx context.Context, cmd *cli.Command, dir string) (skipped bool, _ error) {
-	if cmd.IsSet("snapshot-location") && !cmd.IsSet("if-lineage") {
-		return false, program.Usage(cmd, "--snapshot-location requires --if-lineage")
-	}
-	switch err := checkIfLineage(cmd, dir); {
-	case errors.Is(err, node.ErrOtherLineage):
-		return true, reportSkipped(cmd, err)
-	case errors.Is(err, node.ErrNoLineage): // an earlier attempt may have restored another snapshot, so the restore must fail
+// skipRepeatedRestore is like skipUnlessLineage for the steps of an offline restore. It skips only a member whose cluster has
+// started, because the members that are restored on the other volumes would not join one that has not.
+func skipRepeatedRestore(cmd *cli.Command, dir string) (skipped bool, _ error) {
+	reason := checkIfLineage(cmd, dir)
+	if errors.Is(reason, node.ErrNoLineage) {
 		return false, nil
-	case err != nil || !cmd.IsSet("snapshot-location"):
+	}
+	if !errors.Is(reason, node.ErrOtherLineage) {
+		return false, reason
+	}
+	switch justRecovered, err := node.JustRecovered(dir); {
+	case err != nil:
 		return false, err
+	case justRecovered:
+		err := codedError{error: errors.New("holds a member from a recovery whose cluster has not started yet"), code: exitCondition}
+		return false, commandError("snapshot "+cmd.Name, dir, err,
+			"nothing was changed; start that cluster without any restored members, which would serve as a second cluster")
 	}
+	return true, reportSkipped(cmd, reason)
+}
 
-	location := cmd.String("snapshot-location")
-	if _, err := bucket.ParseLocation(location); err != nil {
-		return false, program.Usage(cmd, "--snapshot-location: %v", err)
+// skipRepeatedRebuild applies skipRepeatedRestore to "snapshot save --from", so that a skipped restore needs no backup.
+func skipRepeatedRebuild(cmd *cli.Command) (skipped bool, _ error) {
+	if cmd.IsSet("if-lineage") != (cmd.String("data-dir") != "") {
+		return false, program.Usage(cmd, "--if-lineage and --data-dir must be used together")
 	}
-	var catalog replay.Catalog
-	storage, err := bucket.OpenLocation(ctx, location, "" /* writer */, bucket.Environment)
-	if err == nil {
-		catalog, err = replay.ListSnapshots(ctx, storage)
-		err = errors.Join(err, storage.Close())
+	return skipRepeatedRestore(cmd, cmd.String("data-dir"))
+}
+
+// requireNewestLineage fails if the backup has a later lineage than --if-lineage. An empty data directory cannot show that the
+// lineage has been replaced already.
+func (l *backupLocation) requireNewestLineage() error {
+	if !l.cmd.IsSet("if-lineage") || len(l.catalog) == 0 {
+		return nil
 	}
-	if err != nil {
-		return false, commandError("snapshot restore", location, stripPath(err), "nothing was changed; check the location and its credentials")
+	lineage, newest := l.cmd.String("if-lineage")[:lineageNameLength], l.catalog[len(l.catalog)-1].Name
+	if newest == lineage {
+		return nil
 	}
-	lineage := cmd.String("if-lineage")[:lineageNameLength]
-	if len(catalog) > 0 && catalog[len(catalog)-1].Name != lineage {
-		newest := catalog[len(catalog)-1].Name
-		err := codedError{error: fmt.Errorf("the newest lineage in the backup is %s, not %s", newest, lineage), code: exitCondition}
-		return false, commandError("snapshot restore", location, err,
-			"nothing was changed; to replace that lineage, specify --if-lineage "+newest+", or recoverLineage in the Helm chart")
-	}
-	return false, nil
+	err := codedError{error: fmt.Errorf("the newest lineage in the backup is %s, not %s", newest, lineage), code: exitCondition}
+	return commandError("snapshot save", l.name, err,
+		"nothing was changed; to replace that lineage, specify --if-lineage "+newest+", or recoverLineage in the Helm chart")
 }
 
 func reportSkipped(cmd *cli.Command, reason error) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/signal"
@@ -35,7 +36,7 @@ func recoverCommand() *cli.Command {
 			"run the command on each member and decline the prompt.\n\n" +
 			"With --snapshot-location, the command changes nothing and exits with 4 if the backup has\n" +
 			"writes that the member lacks. A bucket's credentials come from the environment. If the backup\n" +
-			"cannot be read within 30 seconds, the command reports that, and continues.\n\n" +
+			"cannot be listed within 30 seconds, the command reports that, and continues.\n\n" +
 			"If the member's files are damaged and no other member has the data, --salvage keeps\n" +
 			"everything before the damage. See docs/guides/disaster.md.",
 		Flags: append([]cli.Flag{
@@ -195,14 +196,21 @@ func setMemberAside(ctx context.Context, cmd *cli.Command, dir string) error {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
+	if err := setAside(cmd, dir, cmd.Root().Writer); err != nil {
+		return fmt.Errorf("recover: %w", err)
+	}
+	return nil
+}
+
+// setAside moves the member in dir, if there is one, to a subdirectory, and reports the result to out.
+func setAside(cmd *cli.Command, dir string, out io.Writer) error {
 	former, err := node.SetAside(dir)
 	if _, statErr := os.Stat(dir); errors.Is(statErr, fs.ErrNotExist) && cmd.IsSet("if-lineage") {
 		err = nil // a node has not started on a new volume yet; without the flag, the path is more likely misspelled
 	}
 	if err != nil {
-		return fmt.Errorf("recover: %w", err)
+		return err
 	}
-	out := cmd.Root().Writer
 	if former == "" {
 		return write(out, fmt.Appendf(nil, "%s holds no member, so there is nothing to set aside.\n", dir))
 	}

@@ -49,16 +49,20 @@ func snapshotCommand() *cli.Command {
 					"cluster is needed. Use it with \"holdfast snapshot restore\" or \"holdfast import\". It is never later\n" +
 					"than --at, but can have an earlier revision, because concurrent writes are not separated.\n" +
 					"\"holdfast snapshot list LOCATION\" shows what can be recovered.\n\n" +
+					"--if-lineage prepares a restore that takes effect once, as in the Helm chart. The command\n" +
+					"then exits with 4 unless that lineage is the newest in the backup.\n\n" +
 					momentHelp + "\nWHEN may also be a log index such as i1500.",
 				Flags: append(locationFlags(),
 					&cli.StringFlag{Name: "at", Usage: "with --from, rebuild the store as of `WHEN` (default: the end of the backup)", Local: true},
+					ifLineageFlag(),
+					&cli.StringFlag{Name: "data-dir", Usage: "with --if-lineage, the data `DIRECTORY` to check", Local: true},
 					&cli.BoolFlag{
 						Name:  "stale",
 						Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log",
 						Local: true,
 					},
 				),
-				Action: bySource(snapshotSave, snapshotRebuild, "at"),
+				Action: bySource(snapshotSave, snapshotRebuild, "at", "if-lineage", "data-dir"),
 			},
 			{
 				Name: "take", Usage: "save a snapshot to the location for scheduled snapshots now",

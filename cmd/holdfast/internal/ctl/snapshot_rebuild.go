@@ -40,6 +40,9 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	if skipped, err := skipRepeatedRebuild(cmd); skipped || err != nil {
+		return err
+	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	from, err := openLocation(ctx, cmd, cmd.String("from"))
@@ -47,6 +50,9 @@ func snapshotRebuild(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer from.storage.Close()
+	if err := from.requireNewestLineage(); err != nil {
+		return err
+	}
 	if hasBackupName(args[0], from.catalog) {
 		return program.Usage(cmd, "FILE could replace a file of the backup, or be mistaken for one; use a name such as store.snap")
 	}

@@ -50,12 +50,7 @@ func offlineRestoreFlags() []cli.Flag {
 			Local:  true,
 		},
 		ifLineageFlag(),
-		&cli.StringFlag{
-			Name:      "snapshot-location",
-			Usage:     "with --if-lineage, fail if the backup in `LOCATION` has a later lineage",
-			TakesFile: true,
-			Local:     true,
-		},
+		&cli.BoolFlag{Name: "set-aside", Usage: "with --if-lineage, first move the member in the data directory to a subdirectory", Local: true},
 		// Every restore compacts the history, accepts a database without a checksum, maps no file, and keeps the log in
 		// the data directory.
 		&cli.StringFlag{Name: "wal-dir", Hidden: true, Local: true},
@@ -82,12 +77,15 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if cmd.Uint64("bump-revision") > maxRevisionBump {
 		return program.Usage(cmd, "--bump-revision must be at most %d", uint64(maxRevisionBump))
 	}
+	if cmd.Bool("set-aside") && !cmd.IsSet("if-lineage") {
+		return program.Usage(cmd, "--set-aside requires --if-lineage")
+	}
 	restore, err := restoredMembers(cmd)
 	if err != nil {
 		return err
 	}
 	dir := cmp.Or(cmd.String("data-dir"), cmd.String("name")+".etcd") // as in etcdutl; the daemon looks there
-	if skipped, err := skipRepeatedRestore(ctx, cmd, dir); skipped || err != nil {
+	if skipped, err := skipRepeatedRestore(cmd, dir); skipped || err != nil {
 		return err
 	}
 	var meta archive.Meta
@@ -108,6 +106,11 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 			restoreAdvice(err, snapshotFileAdvice(cmd, name, err)))
 	}
 
+	if cmd.Bool("set-aside") {
+		if err := setAside(cmd, dir, cmd.Root().ErrWriter); err != nil {
+			return fmt.Errorf("snapshot restore: %w", err)
+		}
+	}
 	stopProgress := showActivity(ctx, cmd, "Writing the data directory")
 	err = restore.Create(dir)
 	stopProgress()

@@ -267,7 +267,8 @@ func (r *release) recoverQuorum() (revision string) {
 		survivor, other = other, survivor
 	}
 
-	values := "replicaCount=5,recoverLineage=" + r.lineage(survivor) + ",recoverFrom=holdfast-"
+	lineage := r.lineage(survivor)
+	values := "replicaCount=5,recoverLineage=" + lineage + ",recoverFrom=holdfast-"
 
 	// A wrong choice must leave the data recoverable. Helm no longer tracks the Jobs of an upgrade that has timed out.
 	r.shell("! " + r.helmLine(values+"0") + " --wait --wait-for-jobs --timeout 5s")
@@ -279,6 +280,7 @@ func (r *release) recoverQuorum() (revision string) {
 	revision = r.revision()
 	require.Contains(r.t, r.shell(strings.Join(logsOfJobs, " ")+" --tail=-1"), "The backup has no writes that this member lacks")
 	require.Contains(r.t, r.shell("! "+r.helmLine(fmt.Sprint(values, other))), "has already recovered this lineage")
+	require.Contains(r.t, r.shell("! "+r.helmLine("replicaCount=5")+" --set-string restore.lineage="+lineage), "has already recovered this lineage")
 	r.upgrade("replicaCount=5")
 	r.awaitHealthy(5)
 	require.NotEmpty(r.t, r.volumeFiles(other, "left-*/member/log/*"), "the other survivor's data was deleted")
