@@ -50,7 +50,8 @@ func snapshotCommand() *cli.Command {
 					"than --at, but can have an earlier revision, because concurrent writes are not separated.\n" +
 					"\"holdfast snapshot list LOCATION\" shows what can be recovered.\n\n" +
 					"--if-lineage prepares a restore that takes effect once, as in the Helm chart. The command\n" +
-					"then exits with 4 unless that lineage is the newest in the backup.\n\n" +
+					"then exits with 4 unless that lineage is the newest in the backup. If --data-dir holds another\n" +
+					"lineage, it succeeds without writing FILE.\n\n" +
 					momentHelp + "\nWHEN may also be a log index such as i1500.",
 				Flags: append(locationFlags(),
 					&cli.StringFlag{Name: "at", Usage: "with --from, rebuild the store as of `WHEN` (default: the end of the backup)", Local: true},
