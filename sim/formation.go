@@ -157,7 +157,7 @@ func (f *formation) starting(m *machine) {
 	}
 	f.drawWrongFlags(m)
 	knobs := f.w.plan.KnobsOf(m.Index)
-	if n.intendedCluster != "" && flags.Expect > 1 { // these servers would create no cluster next to the main cluster's backup
+	if n.intendedCluster != "" && flags.Expect > 0 { // these servers would create no cluster next to the main cluster's backup
 		knobs.Schedule = note.Schedule{}
 	}
 	m.Args = []string{"node", flags.Arg(), knobs.Arg()}
