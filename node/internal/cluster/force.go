@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"holdfast/node/internal/datadir"
-
-	"github.com/hashicorp/go-hclog"
 )
 
 // forceNewCluster executes actionRecover on the member in the open directory dir.
@@ -20,8 +18,7 @@ func forceNewCluster(ctx context.Context, cfg Config, dir *datadir.Dir) error {
 	if !cfg.DefaultPeerURLs {
 		r.options.peerURLs = cfg.PeerURLs
 	}
-	repairs := cfg.Log.Raw().StandardWriter(&hclog.StandardLoggerOptions{InferLevels: true})
-	err := r.open(ctx, cfg.Network, repairs)
+	err := r.open(ctx, cfg.Network, cfg.repairLog())
 	if err == nil {
 		err = r.requireBackupNotNewer(ctx, &cfg)
 	}
