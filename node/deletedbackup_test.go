@@ -99,7 +99,8 @@ func TestNewLeaderReplacesSnapshotOfFormerLeader(t *testing.T) {
 		revision := c.write(1, 2*logInterval)
 		c.Leader().Stop()
 		c.remove("*")
-		time.Sleep(noticeTime)
+		c.Leader() // waits for the election
+		time.Sleep(2 * logInterval)
 		c.requireBackup(revision, 0)
 	})
 }
@@ -155,8 +156,17 @@ func TestDeletedOldSnapshotOnlyShortensRange(t *testing.T) {
 	})
 }
 
-func TestNeitherOutageNorElectionCountsAsDeletion(t *testing.T) {
+func TestElectionDoesNotCountAsDeletion(t *testing.T) {
 	forEachLocation(t, 3, func(t *testing.T, c *backedUpCluster) {
+		snapshots := c.files("*.snap")
+		c.Leader().Stop()
+		c.write(1, 2*logInterval) // a new leader checks immediately
+		assert.Equal(t, snapshots, c.files("*.snap"))
+	})
+}
+
+func TestOutageDoesNotCountAsDeletion(t *testing.T) {
+	forEachLocation(t, 1, func(t *testing.T, c *backedUpCluster) {
 		c.write(1, 2*logInterval)
 		snapshots := c.files("*.snap")
 		c.failsToList.Store(true)
@@ -167,8 +177,6 @@ func TestNeitherOutageNorElectionCountsAsDeletion(t *testing.T) {
 		c.failsToRead.Store(false)
 		time.Sleep(noticeTime)
 		assert.Empty(t, c.warnings())
-		c.Leader().Stop()
-		time.Sleep(noticeTime)
 		assert.Equal(t, snapshots, c.files("*.snap"))
 	})
 }
