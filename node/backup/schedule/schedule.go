@@ -24,6 +24,7 @@ import (
 	"holdfast/node/backup/replay"
 	"holdfast/node/health"
 	"holdfast/node/internal/replica"
+	"holdfast/node/internal/wait"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -39,6 +40,8 @@ const (
 	minGrace, maxGrace = 5 * time.Second, time.Hour
 	// attemptTimeout bounds one attempt, so that a slow attempt cannot block later ones.
 	attemptTimeout = time.Hour
+	// maxNames bounds the names that are tried for one snapshot, in case the location reports every name as taken.
+	maxNames = 10
 	// minEvictionWarning is the minimum time for which an early deletion is reported. Otherwise it is two intervals.
 	minEvictionWarning = time.Minute
 	// undoPeriod is how long a snapshot that was saved before a restore is safe from deletion.
@@ -449,11 +452,24 @@ func (s *Schedule) withStorage(ctx context.Context, use func(backup.Storage) err
 }
 
 // save writes and verifies a snapshot that includes a log index.
-func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.Kind) (saved replay.Snapshot, err error) {
+//
+// Snapshots of the same index and millisecond have the same name, so save retries with a later timestamp. The existing file
+// cannot be reused, because its writer may not have synced it yet, and removes it if the verification fails.
+func (s *Schedule) save(ctx context.Context, index kernel.LogIndex, kind replay.Kind) (replay.Snapshot, error) {
 	if err := s.lock(ctx); err != nil {
-		return saved, err
+		return replay.Snapshot{}, err
 	}
 	defer s.unlock()
+	for attempt := 1; ; attempt++ {
+		saved, err := s.saveOnce(ctx, index, kind)
+		if !errors.Is(err, fs.ErrExist) || attempt == maxNames || !wait.Sleep(ctx, time.Millisecond) {
+			return saved, err
+		}
+	}
+}
+
+// saveOnce is one attempt of save, under a name with the current time. The caller must hold the lock.
+func (s *Schedule) saveOnce(ctx context.Context, index kernel.LogIndex, kind replay.Kind) (saved replay.Snapshot, err error) {
 	found, err := s.checkLocation(ctx)
 	if err != nil {
 		return saved, err
