@@ -16,6 +16,11 @@ const maxErrorBytes = 4 << 10
 // isListing reports whether a request lists objects.
 func isListing(r *http.Request) bool { return r.URL.Query().Has("list-type") }
 
+// isSingleUpload reports whether a request uploads a whole object. S3 confirms it with an empty response.
+func isSingleUpload(r *http.Request) bool {
+	return r.Method == http.MethodPut && !r.URL.Query().Has("uploadId")
+}
+
 // isObjectContent reports whether a response is a download that is too large to be an error document. Such a document has no
 // Content-Length if its status was sent early, so this buffers the beginning of the body.
 func isObjectContent(r *http.Request, response *http.Response) bool {
@@ -44,6 +49,8 @@ func checkSuccess(r *http.Request, response *http.Response, content []byte) erro
 		response.StatusCode = http.StatusInternalServerError
 	case isListing(r) && !strings.HasPrefix(root, "List"): // services differ in the rest of the name
 		return fmt.Errorf("the response is not a listing of objects, but begins with %.40q", content)
+	case isSingleUpload(r) && len(content) > 0: // resolveUpload then checks whether the object exists
+		return fmt.Errorf("the response does not confirm the upload, but begins with %.40q", content)
 	}
 	return nil
 }

@@ -1,7 +1,9 @@
 package bucket
 
 import (
+	"bytes"
 	"io"
+	"math"
 	"net/http"
 	"strings"
 	"testing"
@@ -107,6 +109,39 @@ func TestListingMustBeOne(t *testing.T) {
 			} else {
 				require.ErrorContains(t, err, "not a listing", body)
 			}
+		})
+	}
+}
+
+func TestPageInResponseToUploadIsNoSuccess(t *testing.T) {
+	const page = "<html><body>Sign in to continue</body></html>"
+	for _, size := range []int{1, partBytes + 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			s.setFault(respondWith(page, math.MaxInt, func(*http.Request) bool { return true }))
+			st := s.mustOpen(t, "").(*storage)
+			require.Error(t, st.upload(t.Context(), "new", "writer", true /* replace */, bytes.NewReader(make([]byte, size))), size)
+		})
+	}
+}
+
+func TestUploadSucceedsIfServiceAddsBody(t *testing.T) {
+	for _, size := range []int{1, partBytes + 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
+				if r.Method != http.MethodPut {
+					return false
+				}
+				s.next.ServeHTTP(w, r)
+				_, _ = io.WriteString(w, "OK") // the client reports a broken connection
+				return true
+			})
+			st := s.mustOpen(t, "")
+			require.NoError(t, st.Create(t.Context(), "new", writing(make([]byte, size))))
+			content, err := readObject(t, st, "new")
+			require.NoError(t, err)
+			require.Len(t, content, size)
 		})
 	}
 }
