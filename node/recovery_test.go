@@ -106,6 +106,21 @@ func TestRecoveryDetectsWritesInBackup(t *testing.T) {
 	}
 }
 
+func TestRecoveryDetectsNewerSnapshotIfLogCannotBeListed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startBackedUp(t, 3, time.Hour)
+		leader := c.Leader()
+		survivor := c.loseWithStaleSurvivor(func() {
+			c.write(1, 0)
+			c.takeSnapshot()
+		})
+		c.listsLogSlowly.Store(true)
+		assert.ErrorIs(t, checkBackup(t, survivor, c.location()), node.ErrBehindBackup)
+		assert.ErrorIs(t, checkBackup(t, leader, c.location()), node.ErrBackupNotChecked)
+		time.Sleep(time.Minute) // until the abandoned listings have ended
+	})
+}
+
 func TestRecoveryAcceptsSurvivorThatIsAheadOfBackup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startBackedUp(t, 3, time.Hour)

@@ -44,13 +44,13 @@ func (r *Recovery) CheckBackup(ctx context.Context, location BackupLocation) err
 	limited, cancel := context.WithTimeoutCause(ctx, backupCheckTimeout, fmt.Errorf("no result within %v", backupCheckTimeout))
 	defer cancel()
 	var finding *newerBackup
-	successor, err := readBackup(limited, location, func(storage backup.Storage) (*replay.Lineage, error) {
-		catalog, err := replay.ListSnapshots(limited, storage)
-		return catalog.Successor(r.Lineage), err
+	catalog, err := readBackup(limited, location, func(storage backup.Storage) (replay.Catalog, error) {
+		return replay.ListSnapshots(limited, storage)
 	})
 	if err == nil {
-		finding, err = r.compareWithBackup(limited, location, successor)
+		finding, err = r.compareWithBackup(limited, location, catalog)
 	}
+	successor := catalog.Successor(r.Lineage)
 	switch name := backup.Redacted(location.Name); {
 	case ctx.Err() != nil:
 		return fmt.Errorf("compare the member with its backup: %w", ctx.Err())
@@ -83,20 +83,25 @@ func (b *newerBackup) describe(r *Recovery, location string, readErr error) stri
 }
 
 // compareWithBackup returns the backup if it is newer than the member. It also returns the error that has ended the comparison early.
-// successor is the backup's later lineage, or nil.
-func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocation, successor *replay.Lineage) (*newerBackup, error) {
+// snapshots is the result of [replay.ListSnapshots].
+func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocation, snapshots replay.Catalog) (*newerBackup, error) {
 	lineage := r.Lineage
 	wasSetAside := r.dir != r.target.Path()
+	if successor := snapshots.Successor(lineage); wasSetAside && successor != nil { // typically because another member was recovered
+		lineage = successor.Name
+	}
 	files, err := readBackup(ctx, location, func(storage backup.Storage) (*replay.Lineage, error) {
-		if wasSetAside && successor != nil { // typically because another member was recovered
-			return replay.ListLineage(ctx, storage, successor.Name)
-		}
 		return replay.ListLineage(ctx, storage, lineage)
 	})
-	switch {
-	case err != nil:
+	if err != nil {
+		// Listing the log can take much longer, and the snapshots alone may show that the backup is newer.
+		if listed := snapshots.Find(lineage); listed != nil && (lineage != r.Lineage || r.lacksRevision(listed)) {
+			return &newerBackup{Lineage: listed}, err
+		}
 		return nil, err
-	case files.Name != lineage:
+	}
+	switch {
+	case lineage != r.Lineage:
 		return &newerBackup{Lineage: files}, nil
 	case files.End().Index == 0:
 		return nil, fmt.Errorf("%w for lineage %s", replay.ErrEmpty, lineage)
@@ -106,7 +111,7 @@ func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocatio
 	if !lacks && isCertain {
 		return nil, nil
 	}
-	if files.End().Revision > replay.PointOf(r.member.State).Revision {
+	if r.lacksRevision(files) {
 		return &newerBackup{Lineage: files}, nil
 	}
 	end, err := readBackup(ctx, location, func(storage backup.Storage) (*replay.Result, error) {
@@ -119,6 +124,11 @@ func (r *Recovery) compareWithBackup(ctx context.Context, location BackupLocatio
 		return &newerBackup{Lineage: files}, err
 	}
 	return nil, err
+}
+
+// lacksRevision reports whether the files end with a higher revision than the member.
+func (r *Recovery) lacksRevision(files *replay.Lineage) bool {
+	return files.End().Revision > replay.PointOf(r.member.State).Revision
 }
 
 // lacksEntries reports whether the names of the files show that the backup has an entry that the member lacks. A high index is not
@@ -140,8 +150,10 @@ func (r *Recovery) lacksEntries(files *replay.Lineage) (lacks, isCertain bool) {
 		return false, true
 	}
 	own, _ := r.member.TraceAt(end.Index) // the time in the name of a snapshot is not that of its last entry
-	lacks = own.Revision != end.Revision
-	return lacks, lacks
+	if own.Revision != end.Revision {
+		return true, true
+	}
+	return false, false
 }
 
 // includes reports whether the member's log leads through a state, or ends with the same data.
@@ -155,8 +167,8 @@ func (r *Recovery) includes(other *kernel.State) bool {
 }
 
 // readBackup opens a location and calls read. It returns when ctx is done, even if a hung file system blocks the call.
-func readBackup[T any](ctx context.Context, location BackupLocation, read func(backup.Storage) (*T, error)) (*T, error) {
-	var result *T
+func readBackup[T any](ctx context.Context, location BackupLocation, read func(backup.Storage) (T, error)) (T, error) {
+	var result, zero T
 	done := make(chan error, 1)
 	go func() {
 		storage, err := location.Open(ctx)
@@ -170,7 +182,7 @@ func readBackup[T any](ctx context.Context, location BackupLocation, read func(b
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return zero, context.Cause(ctx)
 	}
 }
 
