@@ -138,7 +138,10 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 // confirmedRecovery returns the current command with --yes. It omits the flags that may hold a key.
 func confirmedRecovery(cmd *cli.Command, dir string) string {
 	line := &commandLine{cmd: cmd, words: []string{"holdfast recover"}}
-	line.copy("salvage", "set-aside", "if-lineage", "snapshot-location", keyFileFlagName, "ignore-backup")
+	line.copy("salvage", "set-aside", "if-lineage", "snapshot-location", "ignore-backup")
+	if _, err := snapshotKeys(cmd); err == nil { // otherwise the value may be a key instead of a path
+		line.copy(keyFileFlagName)
+	}
 	return line.enable("yes").add("data-dir", dir).String()
 }
 
