@@ -8,7 +8,7 @@ again, so every command is bound to the lineage that it replaces. */}}
 {{- $ifLineage := printf "--if-lineage=%v" ($values.recoverLineage | default $values.restore.lineage) }}
 # The first attempts fail if the member has not stopped yet. Failed pods are kept for their logs.
 backoffLimit: 4
-# A refusal is final. A later attempt would proceed if the backup had become unreachable.
+# Exit code 4 is not retried. A later attempt would proceed if the backup had become unreachable.
 podFailurePolicy:
   rules:
     - {action: FailJob, onExitCodes: {operator: In, values: [4]}}

@@ -55,8 +55,8 @@ func lockCommand() *cli.Command {
 			"COMMAND, the lock's key is printed, and the lock is held until the process is interrupted.\n\n" +
 			"If the key is deleted, or no keepalive is confirmed for 70% of the TTL, the command receives\n" +
 			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. Otherwise the\n" +
-			"exit code is that of the command. If holdfast is killed, so is the command. Both cases include\n" +
-			"the processes that the command has started (outside Linux, only its process group).\n\n" +
+			"exit code is that of the command. If holdfast is killed, so is the command. Stopping the command\n" +
+			"also stops the processes that it has started (outside Linux, only its process group).\n\n" +
 			"--status also shows the locks and elections of etcd's clients, and leased keys such as\n" +
 			"Patroni's leader key. If the lock NAME is not held, the exit code is 3.",
 		StopOnNthArg: &flagsEndAtName,

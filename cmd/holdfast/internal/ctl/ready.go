@@ -30,7 +30,7 @@ func ready(ctx context.Context, cmd *cli.Command) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
-	if cmdline.HasFlag(cmd, "endpoints") { // the result would be that of another node
+	if cmdline.HasFlag(cmd, "endpoints") { // the result would describe a different node
 		return program.Usage(cmd, "--endpoints does not apply to this command; specify the URL of the node's operations port as the argument")
 	}
 	url, err := daemoncmd.ParseAddress(cmp.Or(cmd.Args().First(), daemoncmd.DefaultOpsURL))

@@ -143,7 +143,7 @@ func reap(changed func(pid int, status syscall.WaitStatus)) {
 	}
 }
 
-// forwardSignals passes termination signals on to the parent, so that a command can still signal it through $PPID.
+// forwardSignals forwards termination signals to the parent, so that a command can still signal it through $PPID.
 func forwardSignals(parent int) {
 	signals := NotifyTermination()
 	go func() {
