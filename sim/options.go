@@ -23,10 +23,10 @@ var (
 // only it and the two modules do. The other fields control output and inspection.
 type Options struct {
 	plan.Options
-	Module []byte // the guest, built by build.Guest
+	Module []byte // the guest, built by guestbuild.Guest
 	// Before is an optional guest of an earlier version, from which members are upgraded if MixedVersions is set.
 	Before []byte
-	// Mutant is the ID of the mutant to enable, if any. Module must be built with build.Options.Mutants.
+	// Mutant is the ID of the mutant to enable, if any. Module must be built with guestbuild.Options.Mutants.
 	Mutant string
 	// Decisions is an optional decision log to replay. It overrides the embedded options.
 	Decisions *Decisions

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/sim/build"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/patch"
 
 	"github.com/stretchr/testify/assert"
@@ -28,7 +28,7 @@ func imported(t *testing.T, program string, env ...string) []string {
 
 // The reference lists exactly the packages of the daemon that the guest does not import.
 func TestReferenceListsUnsimulatedPackages(t *testing.T) {
-	guest := imported(t, build.GuestPackage, "GOOS=wasip1", "GOARCH=wasm")
+	guest := imported(t, guestbuild.Package, "GOOS=wasip1", "GOARCH=wasm")
 	missing := slices.DeleteFunc(imported(t, "holdfast/cmd/holdfast"), func(p string) bool {
 		return slices.Contains(guest, p)
 	})

@@ -5,8 +5,8 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/plan"
 )
 
@@ -65,9 +65,9 @@ type Report struct {
 	CheckTimeouts int
 	Stats         Stats
 	Measurements  Measurements
-	Probes        map[string]int // how often each of Probes and MixedProbes was reached
-	Covered       build.Coverage // executed blocks, if the guest is instrumented
-	VirtualNanos  int64          // virtual time at the end
+	Probes        map[string]int      // how often each of Probes and MixedProbes was reached
+	Covered       guestbuild.Coverage // executed blocks, if the guest is instrumented
+	VirtualNanos  int64               // virtual time at the end
 	// Mutants has the site.Name of each mutant whose code was executed, whether or not it was selected.
 	Mutants map[string]bool
 	// Counts of client operations by outcome.

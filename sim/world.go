@@ -9,9 +9,9 @@ import (
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
 	"holdfast/jepsen/suite"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
 	"holdfast/sim/fault"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/plan"
 )
 
@@ -74,7 +74,7 @@ type world struct {
 	stopped       bool  // the run was stopped by Options.UntilStep
 	toys          bool  // the members are test stubs
 	counts        Counts
-	covered       build.Coverage
+	covered       guestbuild.Coverage
 	mutants       map[string]bool // see Report.Mutants
 	probeCounts
 	logChecker
@@ -111,7 +111,7 @@ func newWorld(ctx context.Context, o *Options, p plan.Plan, t *engine.Tracer) *w
 		logs:            o.Logs,
 		timeline:        &timeline{w: o.Timeline, rec: o.Recording},
 		recording:       o.Recording,
-		covered:         build.Coverage{},
+		covered:         guestbuild.Coverage{},
 		measurements:    Measurements{},
 		mutants:         map[string]bool{},
 		dnsOutages:      map[fault.Variant]int{},

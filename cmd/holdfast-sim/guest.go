@@ -7,8 +7,8 @@ import (
 	"os"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/mutant"
 	"holdfast/sim/sweep"
 
@@ -33,8 +33,8 @@ func guestFlags() []cli.Flag {
 }
 
 func buildGuest(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
-	b := build.Options{
-		Package: build.GuestPackage, Out: c.String("out"), Overlay: c.String("overlay"), Modfile: c.String("modfile"),
+	b := guestbuild.Options{
+		Package: guestbuild.Package, Out: c.String("out"), Overlay: c.String("overlay"), Modfile: c.String("modfile"),
 		PlainScheduler: c.Bool("plain-scheduler"),
 	}
 	if _, err := program.Arguments(c, 0, 0); err != nil {
@@ -44,7 +44,7 @@ func buildGuest(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 		b.Mutants = mutant.Edits(mutant.Regressions())
 	}
 	if c.IsSet("cover") {
-		b.Coverage = build.Coverage{}
+		b.Coverage = guestbuild.Coverage{}
 	}
 	err := sweep.Build(ctx, b, stderr)
 	if err == nil && b.Coverage != nil {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/sim/patch"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -24,7 +26,7 @@ func TestGuestBuildIsReproducible(t *testing.T) {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(sources[name]), 0o600))
 		}
 		out := filepath.Join(dir, "bin", "guest.wasm")
-		require.NoError(t, Guest(t.Context(), Options{Package: ".", Dir: dir, Out: out}))
+		require.NoError(t, Compile(t.Context(), Options{Package: ".", Sources: patch.Sources{Dir: dir}, Out: out}))
 		var err error
 		modules[i], err = os.ReadFile(out)
 		require.NoError(t, err)
@@ -35,7 +37,7 @@ func TestGuestBuildIsReproducible(t *testing.T) {
 
 // A failed build returns the output of the go command.
 func TestFailedGuestBuildReturnsOutput(t *testing.T) {
-	err := Guest(t.Context(), Options{Package: "holdfast/sim/nowhere", Out: filepath.Join(t.TempDir(), "g.wasm")})
+	err := Compile(t.Context(), Options{Package: "holdfast/sim/nowhere", Out: filepath.Join(t.TempDir(), "g.wasm")})
 	require.ErrorIs(t, err, ErrFailed)
 	assert.ErrorContains(t, err, "nowhere")
 }

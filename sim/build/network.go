@@ -54,14 +54,6 @@ var SocketRead, SocketWrite func(id int32, b []byte) (int, error)
 `),
 }
 
-// sockaddr makes go-sockaddr, and hence memberlist, compile for wasip1.
-var sockaddr = patch.Edit{
-	Module: "github.com/hashicorp/go-sockaddr",
-	File:   "route_info_default.go",
-	Old:    "//go:build nacl || plan9 || js\n",
-	New:    "//go:build wasip1\n",
-}
-
 // stdFile adds a file to the standard library, or replaces one.
 func stdFile(file, source string) patch.Edit {
 	return patch.Edit{Module: patch.GOROOT, File: file, New: source, Creates: true}

@@ -8,7 +8,14 @@ import (
 
 // scheduler lists all patches to the guest runtime: goroutine ordering, delays, preemption points, the cost of work,
 // and single-thread optimizations.
-var scheduler = slices.Concat(shuffleEdits, priorityEdits, delayEdits, interrupts, workEdits, oneThread())
+var scheduler = slices.Concat(shuffleEdits, priorityEdits, delayEdits, interrupts, workEdits, oneThread(), stackGuard)
+
+// stackGuard lowers the value of the stack guard that requests a preemption. On wasm, a function adds its frame size to the
+// guard in 32 bits. The standard value is just below 2^32, so a frame above 1.4 KB would overflow the sum, skip the check,
+// and write below its stack. The new value is still above every stack, because the engine limits memory to 1 GiB.
+var stackGuard = []patch.Edit{{
+	Module: patch.GOROOT, File: "runtime/stack.go", Old: "stackPreempt = uintptrMask & -1314", New: "stackPreempt = 1<<31 - 1314",
+}}
 
 // shuffleEdits makes goroutine order depend on the seed. A wasm process has one thread, and goroutines normally run in the
 // order in which they became runnable. Two changes randomize the order, using the runtime's generator, which the

@@ -91,7 +91,7 @@ func buildTurns(t *testing.T, plain bool) func(seed int64) []string {
 
 // programs are linked into one guest, because each build takes seconds. Only the first works with the unmodified
 // runtime.
-var programs = []string{turns, updates, overtakes, collected, orders, pays}
+var programs = []string{turns, updates, overtakes, collected, orders, pays, frames}
 
 // guests caches the compiled guests for the duration of the tests, by PlainScheduler.
 var guests = map[bool]wazero.CompiledModule{}
@@ -128,7 +128,7 @@ func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
 	write("go.mod", "module guest\n\ngo 1.27.0\n")
 	write("main.go", "package main\nimport \"os\"\n"+imports+"func main() {\nswitch os.Args[0] {\n"+calls+"}\n}\n")
 	out := filepath.Join(dir, "guest.wasm")
-	require.NoError(t, Guest(t.Context(), Options{Package: ".", Dir: dir, Out: out, PlainScheduler: plain}))
+	require.NoError(t, Compile(t.Context(), Options{Package: ".", Sources: patch.Sources{Dir: dir}, Out: out, PlainScheduler: plain}))
 	module, err := os.ReadFile(out)
 	require.NoError(t, err)
 	compiled, err := testRuntime().CompileModule(t.Context(), module)

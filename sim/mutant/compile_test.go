@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/sim/build"
+	"holdfast/sim/guestbuild"
 
 	"github.com/stretchr/testify/require"
 )
@@ -15,5 +15,5 @@ import (
 func TestMutantsCompile(t *testing.T) {
 	options := BuildOptions(Regressions(), filepath.Join(t.TempDir(), "daemon.a"))
 	options.Package = "holdfast/httpd/daemon" // a library package, because linking is slow
-	require.NoError(t, build.Guest(t.Context(), options))
+	require.NoError(t, guestbuild.Guest(t.Context(), options))
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"holdfast/sim/build"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/patch"
 	"holdfast/sim/plan"
 )
@@ -93,7 +93,7 @@ func (f Focus) Apply(o *plan.Options) {
 	o.Nodes = cmp.Or(o.Nodes, 3)
 }
 
-// Load reads mutants from patch files, and from the *.patch files in directories; see [patch.ParseDiff]. Lines before a
+// Load reads mutants from patch files, and from the *.patch files in directories; see parseDiff. Lines before a
 // diff that start with "Bug:" or "Origin:" describe it, "Test:" sets [Mutant.Test], and the names of the fields of [Focus]
 // set these. The working directory must be inside the module.
 func Load(ctx context.Context, paths []string) ([]Mutant, error) {
@@ -142,7 +142,7 @@ func loadFile(ctx context.Context, path string) (Mutant, error) {
 	if err != nil {
 		return Mutant{}, err
 	}
-	onlyBodies, err := patch.ChangesOnlyBodies(ctx, m.Edits)
+	onlyBodies, err := guestbuild.ChangesOnlyBodies(ctx, m.Edits)
 	if err != nil {
 		return Mutant{}, err
 	}
@@ -153,7 +153,7 @@ func loadFile(ctx context.Context, path string) (Mutant, error) {
 }
 
 func parse(text []byte) (Mutant, error) {
-	preamble, edits, err := patch.ParseDiff(text)
+	preamble, edits, err := parseDiff(text)
 	if err != nil {
 		return Mutant{}, err
 	}
@@ -230,11 +230,11 @@ func IDs(list []Mutant) []string {
 
 // BuildOptions returns the options that build a guest with all mutants in list, except for standalone ones, into the
 // file out. sim.Options.Mutant selects a mutant for a run.
-func BuildOptions(list []Mutant, out string) build.Options {
-	return build.Options{Package: build.GuestPackage, Out: out, Mutants: Edits(list)}
+func BuildOptions(list []Mutant, out string) guestbuild.Options {
+	return guestbuild.Options{Package: guestbuild.Package, Out: out, Mutants: Edits(list)}
 }
 
-// Edits returns the edits of the mutants that can share a module, keyed by ID, for [build.Options.Mutants].
+// Edits returns the edits of the mutants that can share a module, keyed by ID, for [guestbuild.Options.Mutants].
 func Edits(list []Mutant) map[string][]patch.Edit {
 	edits := map[string][]patch.Edit{}
 	for _, m := range list {

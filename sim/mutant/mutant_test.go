@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"holdfast/sim"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/mutant/site"
 	"holdfast/sim/patch"
 	"holdfast/sim/plan"
@@ -39,7 +39,7 @@ func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 // The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.
 func TestBuildFailsOnStalePatch(t *testing.T) {
 	m := Mutant{ID: "M99", Edits: []patch.Edit{{File: "wal/append.go", Old: "no such text", New: ""}}}
-	err := build.Guest(t.Context(), BuildOptions([]Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm")))
+	err := guestbuild.Guest(t.Context(), BuildOptions([]Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm")))
 	require.ErrorIs(t, err, patch.ErrStale)
 	assert.ErrorContains(t, err, "M99")
 	assert.ErrorContains(t, err, "wal/append.go")
@@ -73,7 +73,7 @@ func checkEffects(t *testing.T, list []Mutant, effects map[string]string) {
 	t.Helper()
 	options := BuildOptions(list, filepath.Join(t.TempDir(), "guest.wasm"))
 	options.Package = "./testdata/guest"
-	require.NoError(t, build.Guest(t.Context(), options))
+	require.NoError(t, guestbuild.Guest(t.Context(), options))
 	module, err := os.ReadFile(options.Out)
 	require.NoError(t, err)
 	runtime, err := engine.NewRuntime(t.Context(), "", module)

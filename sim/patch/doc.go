@@ -1,7 +1,7 @@
 // Package patch modifies source files for a single build without touching the working tree.
 //
-// An [Edit] is written in Go or read from a diff ([ParseDiff]). If it does not match, the build fails. The resulting
-// binary does not depend on where the patched sources are stored.
+// If an [Edit] does not match, the build fails. The resulting binary does not depend on where the patched sources are
+// stored.
 //
 // Patched files reach the go command through an overlay, which cannot replace files in the module cache. A patched
 // dependency is therefore redirected, by a replace directive in a copy of go.mod, to a directory of the main module

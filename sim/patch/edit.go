@@ -28,10 +28,15 @@ type Edit struct {
 	Line int
 	// Creates marks an edit that creates the file with the content New.
 	Creates bool
+	// Change, if not nil, computes the new content of the file, and Old and New are ignored.
+	Change func(content string) (string, error)
 }
 
-// Apply returns content with the edit applied. Any error wraps ErrStale.
+// Apply returns content with the edit applied. Any error wraps ErrStale, or comes from Change.
 func (e Edit) Apply(content string) (string, error) {
+	if e.Change != nil {
+		return e.Change(content)
+	}
 	if e.Creates {
 		return e.New, nil
 	}

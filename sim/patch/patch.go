@@ -29,10 +29,6 @@ type Sources struct {
 	Dir     string // a directory in the main module; defaults to the working directory
 	Overlay string // base overlay for go build -overlay, with paths relative to Dir; optional
 	Modfile string // alternative go.mod, with a go.sum next to it; optional
-	// Variants holds alternative sets of edits, keyed by name. All are compiled into the program, and the simulator
-	// selects one for a run. They are applied after the other edits, and can only change function bodies and add
-	// declarations.
-	Variants map[string][]Edit
 	// Rewrite, if not nil, is applied after all edits to each non-test Go file in Folders (directories of the main
 	// module) and in the root directories of Modules. folder is an element of one of those lists, and file is the base
 	// name.
@@ -124,8 +120,7 @@ type module struct {
 }
 
 func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
-	all := slices.Concat(append(slices.Collect(maps.Values(s.Variants)), edits)...)
-	if slices.ContainsFunc(all, func(e Edit) bool { return e.Module == GOROOT }) {
+	if slices.ContainsFunc(edits, func(e Edit) bool { return e.Module == GOROOT }) {
 		s.toolchain = "GOTOOLCHAIN=" + Toolchain
 	}
 	p := &patched{changed: map[string]string{}, toolchain: s.toolchain}
@@ -133,7 +128,7 @@ func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
 	if p.replace, err = s.given(); err != nil {
 		return nil, err
 	}
-	dirs, err := s.locate(ctx, p, all)
+	dirs, err := s.locate(ctx, p, edits)
 	if err != nil {
 		return nil, err
 	}
@@ -145,9 +140,6 @@ func (s Sources) apply(ctx context.Context, edits []Edit) (*patched, error) {
 		if p.changed[path], err = e.Apply(p.changed[path]); err != nil {
 			return nil, err
 		}
-	}
-	if err := p.addVariants(s.Variants, dirs); err != nil {
-		return nil, err
 	}
 	for _, path := range s.Modules {
 		if m := dirs[path]; !slices.Contains(p.moved, m) {

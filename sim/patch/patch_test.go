@@ -210,10 +210,23 @@ func TestGOROOTEditsUsePinnedToolchain(t *testing.T) {
 	assert.ErrorContains(t, Check(t.Context(), Sources{Dir: dir}, everywhere[:1]), "GOTOOLCHAIN")
 }
 
-// Package mutant tests how variants behave in a guest.
-func TestVariantCannotChangeDeclarations(t *testing.T) {
-	for _, variant := range []string{"package p; const one = 2; func f() {}", "package p; const one = 1; func f(int) {}"} {
-		_, err := mergeVariants("package p; const one = 1; func f() {}", map[string]string{"M1": variant}, "variant")
-		assert.ErrorIs(t, err, ErrNotSelectable)
+// A hunk survives changes around it, but is never applied to a place that it may not mean.
+func TestHunkAppliesAfterSourceMoves(t *testing.T) {
+	e := Edit{File: "f.go", Old: "a\nb\nc\nd\ne\n", New: "a\nb\nX\nd\ne\n", Line: 7}
+	for name, c := range map[string]struct{ content, want string }{
+		"moved":                     {content: "0\na\nb\nc\nd\ne\n", want: "0\na\nb\nX\nd\ne\n"},
+		"nearest of two":            {content: "a\nb\nc\nd\ne\na\nb\nc\nd\ne\n", want: "a\nb\nc\nd\ne\na\nb\nX\nd\ne\n"},
+		"outer context changed":     {content: "c\n0\nb\nc\nd\n0\n", want: "c\n0\nb\nX\nd\n0\n"},
+		"all context changed":       {content: "0\nc\n0\n", want: "0\nX\n0\n"},
+		"ambiguous without context": {content: "c\n0\nc\n"},
+		"part of a line":            {content: "a\nb\nabc\nd\ne\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got, err := e.Apply(c.content)
+			assert.Equal(t, c.want, got)
+			if c.want == "" {
+				assert.ErrorIs(t, err, ErrStale)
+			}
+		})
 	}
 }

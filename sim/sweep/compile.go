@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"holdfast/sim"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/plan"
 )
 
@@ -19,9 +19,9 @@ const compileTimeout = time.Hour
 const compiling = "compiling the guest to machine code (slow only the first time)"
 
 // Build builds a guest module, and shows progress on stderr.
-func Build(ctx context.Context, o build.Options, stderr io.Writer) error {
+func Build(ctx context.Context, o guestbuild.Options, stderr io.Writer) error {
 	defer ShowProgress(stderr, "building "+o.Out)()
-	return build.Guest(ctx, o)
+	return guestbuild.Guest(ctx, o)
 }
 
 // Compile returns a runtime for the modules of o, and shows progress on stderr. Set o.Runtime to the result, so that

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"holdfast/sim"
-	"holdfast/sim/build"
+	"holdfast/sim/guestbuild"
 	"holdfast/sim/mutant"
 	"holdfast/sim/mutant/site"
 )
@@ -108,7 +108,7 @@ func (c *campaign) buildModules(ctx context.Context) error {
 		if !m.Standalone || m.Test != "" {
 			continue
 		}
-		options := build.Options{Package: build.GuestPackage, Out: c.scenarioOf(m).Module, Edits: m.Edits}
+		options := guestbuild.Options{Package: guestbuild.Package, Out: c.scenarioOf(m).Module, Edits: m.Edits}
 		if err := c.buildModule(ctx, options); err != nil {
 			return fmt.Errorf("%s: %w", m.ID, err)
 		}
@@ -116,7 +116,7 @@ func (c *campaign) buildModules(ctx context.Context) error {
 	return c.buildModule(ctx, mutant.BuildOptions(c.Mutants, c.Scenario.Module))
 }
 
-func (c *campaign) buildModule(ctx context.Context, options build.Options) error {
+func (c *campaign) buildModule(ctx context.Context, options guestbuild.Options) error {
 	if err := Build(ctx, options, c.bar.w); err != nil {
 		return err
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"holdfast/sim"
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
+	"holdfast/sim/guestbuild"
 )
 
 // verdictFailed is the verdict of a run that the simulator itself could not finish, or that tested
@@ -40,10 +40,10 @@ type Result struct {
 	// Passed lists the checkers that had something to check. It is empty unless the verdict is ok.
 	Passed []string `json:"passed,omitempty"`
 	// Probes counts how often each probe was reached.
-	Probes       map[string]int `json:"probes,omitempty"`
-	Covered      build.Coverage `json:"covered,omitempty"`
-	Counts       sim.Counts     `json:"counts"`
-	VirtualNanos int64          `json:"virtual_nanos"`
+	Probes       map[string]int      `json:"probes,omitempty"`
+	Covered      guestbuild.Coverage `json:"covered,omitempty"`
+	Counts       sim.Counts          `json:"counts"`
+	VirtualNanos int64               `json:"virtual_nanos"`
 	// Mutants is a copy of sim.Report.Mutants.
 	Mutants map[string]bool `json:"mutants,omitempty"`
 }

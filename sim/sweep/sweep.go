@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"holdfast/sim"
-	"holdfast/sim/build"
+	"holdfast/sim/guestbuild"
 )
 
 // sweep holds the state of a running sweep.
 type sweep struct {
 	Options
-	module   string         // module hash, followed by the earlier version's hash if any
-	coverage build.Coverage // nil if coverage is disabled
+	module   string              // module hash, followed by the earlier version's hash if any
+	coverage guestbuild.Coverage // nil if coverage is disabled
 	play     runner
 	stdout   io.Writer
 	bar      *progress
@@ -39,7 +39,7 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 		return 0, err
 	}
 	if name := o.Profile; name != "" {
-		if sw.coverage, err = build.ReadCoverage(name); err != nil {
+		if sw.coverage, err = guestbuild.ReadCoverage(name); err != nil {
 			return 0, Usagef("cover: %w; create the profile and the module with guest --cover", err)
 		}
 		defer func() { err = errors.Join(err, sw.coverage.WriteFile(name)) }()

@@ -200,7 +200,7 @@ func (l *linters) checkGo(b goBuild, files []string) {
 		targets = slices.DeleteFunc(siblings, func(name string) bool { return strings.HasSuffix(name, "_test.go") || !b.includes(l.root, name) })
 	}
 	if b.goos == "wasip1" {
-		b.tags += ",nacl" // selects the file of go-sockaddr that sim/build selects with a patch
+		b.tags += ",nacl" // selects the file of go-sockaddr that sim/guestbuild selects with a patch
 	}
 	env := []string{"env", "GOGC=400", "GOOS=" + b.goos, "GOARCH=" + b.goarch}
 	l.run(b.dir, files, slices.Concat(env, []string{"go", "vet", "-tags=" + b.tags}, targets)...)

@@ -29,6 +29,13 @@ var boundaries = []struct {
 		except: []string{"holdfast/sim/engine", "holdfast/sim/build"},
 		advice: "a user's test must not depend on the store",
 	},
+	{
+		from:   "holdfast/sim/build",
+		denied: module,
+		except: []string{"holdfast/sim/patch", "holdfast/sim/interrupt"},
+		advice: "a user's test must not depend on the store's limits or mutants; use sim/guestbuild",
+	},
+	{from: "holdfast/sim/patch", denied: module, advice: "a user's test must not depend on the store's limits or mutants"},
 	{from: "holdfast/sim/disk", denied: module, except: []string{"holdfast/sim/disk"}, advice: "the engine must not depend on the store"},
 }
 

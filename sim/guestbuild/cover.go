@@ -1,4 +1,4 @@
-package build
+package guestbuild
 
 import (
 	"bytes"
@@ -34,12 +34,17 @@ var (
 
 // storeFolders lists the folders of the production packages in the guest.
 func (b *Options) storeFolders(ctx context.Context) (folders []string, err error) {
-	packages, err := goList[listedPackage](ctx, b.Dir, "-deps", "-json=ImportPath", b.Package)
+	cmd := patch.Flags{}.Command(ctx, "list", "-deps", b.Package)
+	cmd.Dir = b.Dir
+	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm")
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	packages, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("list the packages of the guest: %w", err)
+		return nil, fmt.Errorf("list the packages of the guest: %w\n%s", err, &stderr)
 	}
-	for _, p := range packages {
-		folder, ours := strings.CutPrefix(p.ImportPath, patch.Module+"/")
+	for p := range strings.FieldsSeq(string(packages)) {
+		folder, ours := strings.CutPrefix(p, patch.Module+"/")
 		if top, _, _ := strings.Cut(folder, "/"); ours && top != "sim" && top != "jepsen" {
 			folders = append(folders, folder)
 		}

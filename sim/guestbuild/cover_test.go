@@ -1,4 +1,4 @@
-package build
+package guestbuild
 
 import (
 	"go/parser"
@@ -36,7 +36,7 @@ func TestCoverageProfileReportsEachBlock(t *testing.T) {
 
 // Coverage includes every production package of the guest, and none of the test tools.
 func TestCoverageIncludesServerPackages(t *testing.T) {
-	options := Options{Package: GuestPackage}
+	options := Options{Package: Package}
 	folders, err := options.storeFolders(t.Context())
 	require.NoError(t, err)
 	assert.Subset(t, folders, []string{"kernel", "node", "node/internal/replica", "httpd", "wal"})

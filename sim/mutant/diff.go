@@ -1,4 +1,4 @@
-package patch
+package mutant
 
 import (
 	"bytes"
@@ -7,16 +7,18 @@ import (
 	"path/filepath"
 	"strings"
 
+	"holdfast/sim/patch"
+
 	"github.com/bluekeyes/go-gitdiff/gitdiff"
 )
 
-// ParseDiff converts a unified diff, as written by git diff or diff -u, to one edit per hunk. It also returns the text
+// parseDiff converts a unified diff, as written by git diff or diff -u, to one edit per hunk. It also returns the text
 // before the diff.
 //
 // Paths are relative to the root of the main module. A file of a dependency has its path in the module cache, such as
 // github.com/hashicorp/raft@v1.8.0/raft.go; the edit applies to whichever version go.mod selects. A diff can change and
 // create text files, but not delete or rename them.
-func ParseDiff(diff []byte) (preamble string, edits []Edit, err error) {
+func parseDiff(diff []byte) (preamble string, edits []patch.Edit, err error) {
 	files, preamble, err := gitdiff.Parse(bytes.NewReader(diff))
 	if err != nil {
 		return "", nil, err
@@ -43,7 +45,7 @@ func ParseDiff(diff []byte) (preamble string, edits []Edit, err error) {
 	return preamble, edits, nil
 }
 
-// splitPath splits a path of a diff into [Edit.Module] and [Edit.File].
+// splitPath splits a path of a diff into [patch.Edit.Module] and [patch.Edit.File].
 func splitPath(name string) (module, file string) {
 	name = strings.TrimPrefix(name, "b/") // the parser removes git's prefix only after a "diff --git" line
 	module, rest, isDependency := strings.Cut(name, "@")
@@ -54,9 +56,9 @@ func splitPath(name string) (module, file string) {
 	return module, file
 }
 
-func editOf(hunk *gitdiff.TextFragment) Edit {
+func editOf(hunk *gitdiff.TextFragment) patch.Edit {
 	// Earlier hunks have been applied when this one is, so its position in the new file is the relevant one.
-	e := Edit{Line: max(int(hunk.NewPosition), 1)}
+	e := patch.Edit{Line: max(int(hunk.NewPosition), 1)}
 	for _, line := range hunk.Lines {
 		if line.Old() {
 			e.Old += line.Line

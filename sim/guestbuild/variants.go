@@ -1,6 +1,7 @@
-package patch
+package guestbuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,11 @@ import (
 	"go/parser"
 	"go/token"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"holdfast/sim/mutant/site"
+	"holdfast/sim/patch"
 )
 
 // ErrNotSelectable is wrapped by the error for a variant that changes a declaration other than a function body.
@@ -60,7 +61,7 @@ func mergeVariants(original string, variants map[string]string, prefix string) (
 	if err != nil {
 		return "", err
 	}
-	insertions := []Insertion{{Offset: afterPackage, Text: site.Import(Module)}}
+	insertions := []patch.Insertion{{Offset: afterPackage, Text: site.Import(patch.Module)}}
 	added := map[string]bool{}
 	tail := ""
 	for n, id := range slices.Sorted(maps.Keys(variants)) {
@@ -79,87 +80,100 @@ func mergeVariants(original string, variants map[string]string, prefix string) (
 			switch i := slices.IndexFunc(before, func(b declaration) bool { return b.name == d.name }); {
 			case i >= 0 && d.body == before[i].body, added[d.name]:
 			case i >= 0 && strings.TrimSpace(d.results) == "":
-				insertions = append(insertions, Insertion{
+				insertions = append(insertions, patch.Insertion{
 					Offset: before[i].inside,
 					Text:   fmt.Sprintf(" if %s.Active() { func() %s(); return };", selector, d.body),
 				})
 			case i >= 0:
-				insertions = append(insertions, Insertion{
+				insertions = append(insertions, patch.Insertion{
 					Offset: before[i].inside,
 					Text:   fmt.Sprintf(" if %s.Active() { return func()%s%s() };", selector, d.results, d.body),
 				})
 			case d.isImport:
 				added[d.name] = true
-				insertions = append(insertions, Insertion{Offset: afterPackage, Text: "; import " + d.name})
+				insertions = append(insertions, patch.Insertion{Offset: afterPackage, Text: "; import " + d.name})
 			default:
 				added[d.name] = true
 				tail = tail + "\n" + d.name + d.body + "\n"
 			}
 		}
 	}
-	return Insert(original, insertions) + tail, nil
+	return patch.Insert(original, insertions) + tail, nil
 }
 
-// addVariants merges the variants into the files that they change. It reports all variants that no longer apply.
-func (p *patched) addVariants(variants map[string][]Edit, modules map[string]module) error {
-	byFile := map[string]map[string]string{} // the content of each file in each variant
-	var errs error
-	for _, id := range slices.Sorted(maps.Keys(variants)) {
-		for _, e := range variants[id] {
-			path, err := p.target(e, modules)
+// sourceFile identifies a file as a [patch.Edit] does.
+type sourceFile struct{ module, name string }
+
+// byFile groups edits by the file that they change, and keeps their order.
+func byFile(edits []patch.Edit) map[sourceFile][]patch.Edit {
+	groups := map[sourceFile][]patch.Edit{}
+	for _, e := range edits {
+		file := sourceFile{module: e.Module, name: e.File}
+		groups[file] = append(groups[file], e)
+	}
+	return groups
+}
+
+func applyAll(content string, edits []patch.Edit) (_ string, err error) {
+	for _, e := range edits {
+		if content, err = e.Apply(content); err != nil {
+			return "", err
+		}
+	}
+	return content, nil
+}
+
+// variantEdits returns one edit for each file that variants change, which merges them into the file.
+func variantEdits(variants map[string][]patch.Edit) (merges []patch.Edit) {
+	files := map[sourceFile]map[string][]patch.Edit{} // the edits of each variant
+	for id, all := range variants {
+		for file, edits := range byFile(all) {
+			if files[file] == nil {
+				files[file] = map[string][]patch.Edit{}
+			}
+			files[file][id] = edits
+		}
+	}
+	order := func(a, b sourceFile) int { return cmp.Or(cmp.Compare(a.module, b.module), cmp.Compare(a.name, b.name)) }
+	for i, file := range slices.SortedFunc(maps.Keys(files), order) {
+		merges = append(merges, patch.Edit{Module: file.module, File: file.name, Change: func(original string) (_ string, err error) {
+			contents := map[string]string{}
+			for _, id := range slices.Sorted(maps.Keys(files[file])) {
+				if contents[id], err = applyAll(original, files[file][id]); err != nil {
+					return "", fmt.Errorf("%s: %w", id, err)
+				}
+			}
+			return mergeVariants(original, contents, fmt.Sprintf("file%dVariant", i))
+		}})
+	}
+	return merges
+}
+
+// ChangesOnlyBodies reports whether edits change nothing but function bodies and imports. As one of [Options.Mutants],
+// such edits cannot affect the others.
+func ChangesOnlyBodies(ctx context.Context, edits []patch.Edit) (bool, error) {
+	if slices.ContainsFunc(edits, func(e patch.Edit) bool { return e.Creates || !strings.HasSuffix(e.File, ".go") }) {
+		return false, patch.Check(ctx, patch.Sources{}, edits)
+	}
+	same := true
+	var checks []patch.Edit
+	for file, edits := range byFile(edits) {
+		checks = append(checks, patch.Edit{Module: file.module, File: file.name, Change: func(original string) (string, error) {
+			changed, err := applyAll(original, edits)
 			if err != nil {
-				errs = errors.Join(errs, fmt.Errorf("%s: %w", id, err))
-				break
+				return "", err
 			}
-			if byFile[path] == nil {
-				byFile[path] = map[string]string{}
+			before, errBefore := outline(original)
+			after, errAfter := outline(changed)
+			if err := errors.Join(errBefore, errAfter); err != nil {
+				return "", fmt.Errorf("%s: %w", file.name, err)
 			}
-			content, seen := byFile[path][id]
-			if !seen {
-				content = p.changed[path]
-			}
-			if byFile[path][id], err = e.Apply(content); err != nil {
-				errs = errors.Join(errs, fmt.Errorf("%s: %w", id, err))
-				break
-			}
-		}
+			same = same && slices.Equal(before, after)
+			return changed, nil
+		}})
 	}
-	if errs != nil {
-		return errs
-	}
-	for i, path := range slices.Sorted(maps.Keys(byFile)) {
-		var err error
-		p.changed[path], err = mergeVariants(p.changed[path], byFile[path], fmt.Sprintf("file%dVariant", i))
-		errs = errors.Join(errs, err)
-	}
-	return errs
-}
-
-// ChangesOnlyBodies reports whether edits change nothing but function bodies and imports. As one of [Sources.Variants],
-// such edits cannot affect the other variants.
-func ChangesOnlyBodies(ctx context.Context, edits []Edit) (bool, error) {
-	p, err := Sources{}.apply(ctx, edits)
-	if err != nil {
-		return false, err
-	}
-	if slices.ContainsFunc(edits, func(e Edit) bool { return e.Creates || !strings.HasSuffix(e.File, ".go") }) {
-		return false, nil
-	}
-	for path, changed := range p.changed {
-		original, err := os.ReadFile(path)
-		if err != nil {
-			return false, err
-		}
-		before, errBefore := outline(string(original))
-		after, errAfter := outline(changed)
-		if err := errors.Join(errBefore, errAfter); err != nil {
-			return false, fmt.Errorf("%s: %w", path, err)
-		}
-		if !slices.Equal(before, after) {
-			return false, nil
-		}
-	}
-	return true, nil
+	err := patch.Check(ctx, patch.Sources{}, checks)
+	return same && err == nil, err
 }
 
 // outline returns the declarations of a source file, without imports and function bodies.
