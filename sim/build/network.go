@@ -10,6 +10,8 @@ import (
 var (
 	//go:embed _net/host.go
 	netHost string
+	//go:embed _net/interface.go
+	netInterface string
 	//go:embed _net/socket.go
 	netSocket string
 	//go:embed _net/datagram.go
@@ -25,9 +27,17 @@ var network = []patch.Edit{
 	stdFile("net/sim_host.go", netHost),
 	stdFile("net/sim_datagram.go", netDatagram),
 	stdFile("net/sim_waiter.go", netWaiter),
+	stdFile("net/sim_interface.go", netInterface),
+
+	stdPrologue("net/interface_stub.go", "func interfaceTable(ifindex int) ([]Interface, error)", "return simInterfaces(ifindex)"),
+	stdPrologue("net/interface_stub.go", "func interfaceAddrTable(ifi *Interface) ([]Addr, error)", "return simInterfaceAddrs(ifi)"),
 
 	stdPrologue("net/lookup_unix.go", "host string) (addrs []string, err error)", "return simLookupHost(ctx, host)"),
 	stdPrologue("net/lookup_unix.go", "host string) (addrs []IPAddr, err error)", "return simLookupIP(ctx, host)"),
+	stdPrologue("net/lookup_unix.go", "lookupCNAME(ctx context.Context, name string) (string, error)", "return simLookupCNAME(ctx, name)"),
+	// The name server has no other records. A query for one, as by every gRPC client, would otherwise wait for a timeout.
+	stdPrologue("net/dnsclient_unix.go", "qtype dnsmessage.Type) (dnsmessage.Parser, string, error)",
+		`if r == nil || r.Dial == nil { return dnsmessage.Parser{}, "", newDNSError(errNoSuchHost, name, "") }`),
 
 	// The engine always sends keep-alives and never coalesces segments, so these options have no effect.
 	stdPrologue("net/sockopt_fake.go", "setKeepAlive(fd *netFD, keepalive bool) error", "return nil"),
@@ -40,9 +50,9 @@ var network = []patch.Edit{
 	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawControl(", New: "rawControl("},
 	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawRead(", New: "rawRead("},
 	{Module: patch.GOROOT, File: "net/rawconn.go", Old: "pfd.RawWrite(", New: "rawWrite("},
-	stdPrologue("syscall/fs_wasip1.go", "func Read(fd int, b []byte) (int, error)",
+	stdPrologue(wasiFiles, "func Read(fd int, b []byte) (int, error)",
 		"if fd > SocketBase { return SocketRead(int32(fd-SocketBase), b) }"),
-	stdPrologue("syscall/fs_wasip1.go", "func Write(fd int, b []byte) (int, error)",
+	stdPrologue(wasiFiles, "func Write(fd int, b []byte) (int, error)",
 		"if fd > SocketBase { return SocketWrite(int32(fd-SocketBase), b) }"),
 	stdFile("syscall/sim_socket.go", `package syscall
 
@@ -61,5 +71,5 @@ func stdFile(file, source string) patch.Edit {
 
 // stdPrologue inserts a statement at the start of a standard library function, given the end of its signature.
 func stdPrologue(file, signature, statement string) patch.Edit {
-	return patch.Edit{Module: patch.GOROOT, File: file, Old: signature + " {", New: signature + " { " + statement}
+	return patch.Edit{Module: patch.GOROOT, File: file, Old: signature + " {", New: signature + " { " + statement + ";"}
 }

@@ -23,6 +23,9 @@ const (
 
 // Disk is the file system of one simulated machine. Create it with [New]. It is not safe for concurrent use.
 type Disk struct {
+	// Ext4 limits what a power cut can lose, as described in the package documentation.
+	Ext4 bool
+
 	root     *inode
 	lastIno  uint64
 	used     int64 // total size of all linked files
@@ -56,6 +59,7 @@ func (d *Disk) Copy() *Disk {
 	c := New()
 	c.root = c.copied(d.root)
 	c.used = d.used
+	c.Ext4 = d.Ext4
 	return c
 }
 
@@ -74,6 +78,9 @@ func (d *Disk) copied(n *inode) *inode {
 // SetCapacity sets the size of the disk, up to MaxBytes. A write that exceeds it is cut short and then fails with
 // NoSpace. Existing data is kept even if it exceeds the new capacity.
 func (d *Disk) SetCapacity(bytes int64) { d.capacity = min(bytes, MaxBytes) }
+
+// Capacity returns the size of the disk in bytes.
+func (d *Disk) Capacity() int64 { return d.capacity }
 
 // Used returns the total size in bytes of all linked files.
 func (d *Disk) Used() int64 { return d.used }

@@ -5,7 +5,7 @@
 // reproducible.
 //
 // A disk has a volatile state, which the process sees, and a durable state, which has been synced. An fsync of a file
-// syncs its data. An fsync of a directory syncs its creates, renames and removes. Unsynced changes are tracked per
+// syncs its data, and so does each write with O_SYNC. An fsync of a directory syncs its creates, renames and removes. Unsynced changes are tracked per
 // 512-byte sector and per directory operation, so the cost of a sync is proportional to the changes, not to the file
 // size.
 //
@@ -22,6 +22,15 @@
 // read as zeros. An unsynced truncation either persists completely, before all later writes, or not at all.
 //
 // A file whose directory entry is lost also loses its data. Everything that survives is durable.
+//
+// # Ext4
+//
+// POSIX permits all of those losses, but many programs rely on the stronger behavior of ext4 with its default options. If
+// [Disk.Ext4] is set:
+//
+//   - Directory operations persist in order, and any fsync syncs all earlier ones.
+//   - A rename that replaces a file syncs the data of the renamed file.
+//   - If a file has grown, the new part has the data that was written, and no holes.
 //
 // # Faults
 //

@@ -88,7 +88,7 @@ func (m *mount) open(path string, flag sys.Oflag, perm fs.FileMode) (*handle, sy
 	}
 	return &handle{
 		m: m, node: n, path: path, append: flag&sys.O_APPEND != 0,
-		canRead: access != sys.O_WRONLY, canWrite: access != 0,
+		canRead: access != sys.O_WRONLY, canWrite: access != 0, syncs: flag&(sys.O_SYNC|sys.O_DSYNC) != 0,
 	}, 0
 }
 
@@ -217,6 +217,9 @@ func (m *mount) rename(from, to string) sys.Errno {
 			return sys.ENOTEMPTY
 		}
 		m.d.free(o, old)
+		if m.d.Ext4 {
+			n.file.sync()
+		}
 	}
 	if fromDir != toDir {
 		o.within = m.d.above(to)

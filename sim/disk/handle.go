@@ -19,7 +19,8 @@ type handle struct {
 	offset            int64
 	append            bool
 	canRead, canWrite bool
-	read              int // number of directory entries already returned
+	syncs             bool // each write is followed by a sync
+	read              int  // number of directory entries already returned
 }
 
 func (h *handle) after(op Op, a, b int64, data []byte, errno sys.Errno) sys.Errno {
@@ -114,7 +115,12 @@ func (h *handle) Pwrite(p []byte, off int64) (int, sys.Errno) {
 	h.node.file.writeAt(p[:fits], int(off))
 	h.m.d.resized(h.node, before)
 	h.node.mtime = h.m.hooks.Now()
-	return fits, h.after(OpWrite, off, int64(fits), p, 0)
+	h.after(OpWrite, off, int64(fits), p, 0)
+	if h.syncs {
+		h.m.d.writing = pendingWrite{}
+		return fits, h.Sync()
+	}
+	return fits, 0
 }
 
 // writable returns how many of the bytes at offset off fit on the disk, or an errno if none can be written.
@@ -240,6 +246,10 @@ func (h *handle) Sync() sys.Errno {
 		h.node.file.syncFailing(failing)
 	default:
 		h.node.file.sync()
+	}
+	if h.m.d.Ext4 && failing == nil {
+		h.m.d.keep(func(*nameOp) bool { return true })
+		h.m.d.settle()
 	}
 	return h.after(OpSync, 0, 0, nil, fault.Errno)
 }

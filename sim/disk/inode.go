@@ -11,6 +11,8 @@ import (
 // SectorBytes is the unit in which unsynced bytes persist or are lost.
 const SectorBytes = 512
 
+var zeroSector [SectorBytes]byte
+
 // inode is a file, a directory or a symbolic link. It exists as long as a directory entry or an open file refers to it.
 type inode struct {
 	ino   uint64
@@ -84,7 +86,10 @@ func (f *file) writeAt(p []byte, off int) {
 
 func (f *file) grow(size int) {
 	if size > cap(f.data) {
-		f.data = slices.Grow(f.data, max(size-len(f.data), len(f.data)/4))
+		grown := make([]byte, size, max(size, len(f.data)+len(f.data)/4))
+		copy(grown, f.data)
+		f.data = grown
+		return
 	}
 	old := len(f.data)
 	f.data = f.data[:size]
@@ -93,11 +98,15 @@ func (f *file) grow(size int) {
 
 func (f *file) truncate(size int) {
 	if size >= len(f.data) {
-		f.remember(len(f.data), size)
 		f.grow(size)
 		return
 	}
-	f.remember(size, len(f.data))
+	// Zeros need no copy, because they return if the file grows again. Logs cut and extend many megabytes of them.
+	end := len(f.data)
+	for end-SectorBytes >= size && bytes.Equal(f.data[end-SectorBytes:end], zeroSector[:]) {
+		end -= SectorBytes
+	}
+	f.remember(size, end)
 	f.data = f.data[:size]
 	f.lowest = min(f.lowest, size)
 	for s := range f.skipped { // iteration order does not matter

@@ -88,8 +88,8 @@ func (o *nameOp) follows(earlier *nameOp) bool {
 
 // do applies an operation to the volatile state.
 func (d *Disk) do(o *nameOp) {
-	for _, earlier := range d.unsynced {
-		if o.follows(earlier) {
+	for i, earlier := range d.unsynced {
+		if o.follows(earlier) || d.Ext4 && i == len(d.unsynced)-1 {
 			o.needs = append(o.needs, earlier)
 		}
 	}

@@ -62,7 +62,11 @@ func (d *Disk) PowerCut(chance Chance) Loss {
 	d.root.restart(func(n *inode) {
 		n.nlink = 1
 		if !n.file.clean() {
-			n.file.restart(n.file.surviving(loss.Mode, sectors, by))
+			data := n.file.surviving(loss.Mode, sectors, by)
+			if end := n.file.durableSize; d.Ext4 && len(data) > end { // a new length is committed after the data
+				copy(data[end:], n.file.data[end:])
+			}
+			n.file.restart(data)
 		}
 		d.used += int64(len(n.file.data))
 	})

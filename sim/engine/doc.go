@@ -28,6 +28,6 @@
 // A disk (package disk) outlives processes and tracks what has been synced. A kill is a panic in the current host call:
 // memory is lost and files remain as written. A power cut also loses a random part of the unsynced data.
 //
-// No type in this package is safe for concurrent use. A guest that computes without host calls cannot be interrupted;
+// Only a [Runtime] is safe for concurrent use. A guest that computes without host calls cannot be interrupted;
 // see [Runtime.Lost].
 package engine

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"holdfast/sim/disk"
+
 	"github.com/cespare/xxhash/v2"
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
@@ -16,6 +18,11 @@ const maxNoteBytes = 16 << 20
 // hostCall implements a function of the "sim" host module. It returns errInvalid if the guest passes an invalid memory
 // range.
 type hostCall func(p *Process, mem api.Memory, a []uint64) int32
+
+// processKey is the key under which the context of a host call has its process.
+type processKey struct{}
+
+func caller(ctx context.Context) *Process { return ctx.Value(processKey{}).(*Process) }
 
 func (e *Runtime) exportHostCalls(ctx context.Context) error {
 	b := e.runtime.NewHostModuleBuilder("sim")
@@ -41,12 +48,13 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		{name: "lookup_host", args: 4, results: 1, call: lookupHost},
 		{name: "note", args: 3, call: takeNote},
 		{name: "sync_micros", results: 1, call: syncMicros},
+		{name: "disk_bytes", args: 1, results: 1, call: diskBytes},
 	} {
 		call := f.call
 		b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(
-			_ context.Context, mod api.Module, stack []uint64,
+			ctx context.Context, mod api.Module, stack []uint64,
 		) {
-			p := e.world.current.Load()
+			p := caller(ctx)
 			p.enter()
 			for i := range f.args {
 				stack[i] = uint64(uint32(stack[i])) // the upper half of an i32's slot is undefined
@@ -57,8 +65,8 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 			}
 		}), words(f.args), words(f.results)).Export(f.name)
 	}
-	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.covered), words(2), nil).Export("covered")
-	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(e.mutant), words(2), words(1)).Export("mutant")
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(covered), words(2), nil).Export("covered")
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(mutant), words(2), words(1)).Export("mutant")
 	_, err := b.Instantiate(ctx)
 	return err
 }
@@ -223,8 +231,8 @@ func takeNote(p *Process, mem api.Memory, a []uint64) int32 {
 func (e *Runtime) exportWASI(ctx context.Context) error {
 	b := e.runtime.NewHostModuleBuilder(wasi.ModuleName)
 	wasi.NewFunctionExporter().ExportFunctions(b)
-	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {
-		p := e.world.current.Load()
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(ctx context.Context, mod api.Module, stack []uint64) {
+		p := caller(ctx)
 		p.enter()
 		stack[0] = uint64(p.poll(mod.Memory(), stack))
 	}), words(4), words(1)).Export("poll_oneoff")
@@ -243,17 +251,17 @@ func runtimeConfig(cache wazero.CompilationCache) wazero.RuntimeConfig {
 	return c
 }
 
-func (e *Runtime) mutant(_ context.Context, mod api.Module, stack []uint64) {
+func mutant(ctx context.Context, mod api.Module, stack []uint64) {
 	name, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1]))
 	stack[0] = 0
-	if ok && e.world.current.Load().hooks.Mutant(string(name)) {
+	if ok && caller(ctx).hooks.Mutant(string(name)) {
 		stack[0] = 1
 	}
 }
 
-func (e *Runtime) covered(_ context.Context, mod api.Module, stack []uint64) {
+func covered(ctx context.Context, mod api.Module, stack []uint64) {
 	if block, ok := mod.Memory().Read(uint32(stack[0]), uint32(stack[1])); ok {
-		e.world.current.Load().hooks.Covered(block)
+		caller(ctx).hooks.Covered(block)
 	}
 }
 
@@ -271,6 +279,16 @@ func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 	}
 	p.step(opAddr, 0, 0, uint64(len(text)), []byte(text))
 	return int32(len(text))
+}
+
+// diskBytes returns the capacity of the disk, or its free space if the argument is not 0.
+func diskBytes(p *Process, _ api.Memory, a []uint64) int32 {
+	n := p.m.Disk.Capacity()
+	if a[0] != 0 {
+		n = max(0, n-p.m.Disk.Used())
+	}
+	p.step(opDisk+opcode(disk.OpStat), a[0], uint64(n), 0, nil)
+	return int32(n)
 }
 
 // hungPollMicros is the interval at which a blocked fsync checks Machine.DiskHung.

@@ -43,13 +43,11 @@ func TestStartRequiresModule(t *testing.T) {
 	}
 }
 
-func TestOpenWorldsCannotShareRuntime(t *testing.T) {
-	first := newPlay(t, 1, nil, []string{"signals"})
-	defer first.end()
-	second := newPlay(t, 2, nil)
-	defer second.end()
-	first.start(0)
-	assert.ErrorContains(t, first.Run(1, nil), "one runtime per open world")
+func TestClosedWorldStartsNoProcess(t *testing.T) {
+	p := newPlay(t, 1, nil, []string{"signals"})
+	p.end()
+	p.start(0)
+	assert.ErrorContains(t, p.Run(1, nil), "the world is closed")
 }
 
 func TestSignalHandlerLetsTimeAdvance(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/tetratelabs/wazero/experimental"
 )
@@ -11,17 +12,20 @@ import (
 // memoryPool is a pool of linear memories. A run starts dozens of processes, and reusing pages is cheaper than allocating
 // them.
 type memoryPool struct {
-	image []byte    // initial content, see wasm.SplitImage
-	idle  []*memory // zeroed beyond the length of the image
+	image []byte     // initial content, see wasm.SplitImage
+	mu    sync.Mutex // guards idle, because worlds can run concurrently
+	idle  []*memory  // zeroed beyond the length of the image
 }
 
 // take returns a memory initialized with the image and otherwise zeroed.
 func (ms *memoryPool) take() (*memory, error) {
 	m := &memory{from: ms}
+	ms.mu.Lock()
 	if last := len(ms.idle) - 1; last >= 0 {
 		m = ms.idle[last]
 		ms.idle = ms.idle[:last]
 	}
+	ms.mu.Unlock()
 	if err := m.resize(len(ms.image)); err != nil {
 		return nil, errors.Join(fmt.Errorf("allocate process memory: %w", err), m.release())
 	}
@@ -63,5 +67,7 @@ func (m *memory) Reallocate(size uint64) []byte {
 // Free implements experimental.LinearMemory.
 func (m *memory) Free() {
 	clear(m.bytes[len(m.from.image):])
+	m.from.mu.Lock()
+	defer m.from.mu.Unlock()
 	m.from.idle = append(m.from.idle, m)
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -83,8 +84,8 @@ func (p *Process) instantiate() error {
 		w.failed = fmt.Errorf("start %s: %w: Config.Runtime has no module with index %d", p.m.Name, ErrModule, p.module)
 		return w.failed
 	}
-	if w.cfg.Runtime.world != w {
-		w.failed = fmt.Errorf("start %s: the world is closed or shares its runtime; create one runtime per open world", p.m.Name)
+	if w.closed {
+		w.failed = fmt.Errorf("start %s: the world is closed", p.m.Name)
 		return w.failed
 	}
 	module := w.cfg.Runtime.modules[p.module]
@@ -93,7 +94,8 @@ func (p *Process) instantiate() error {
 		w.failed = err
 		return err
 	}
-	mod, err := w.cfg.Runtime.runtime.InstantiateModule(memory.within(w.ctx), module.compiled, p.config())
+	ctx := context.WithValue(memory.within(w.ctx), processKey{}, p)
+	mod, err := w.cfg.Runtime.runtime.InstantiateModule(ctx, module.compiled, p.config())
 	if mod != nil {
 		err = errors.Join(err, mod.Close(w.ctx))
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync/atomic"
 
 	"holdfast/sim/engine/internal/wasm"
 
@@ -17,13 +18,12 @@ import (
 var ErrModule = errors.New("invalid module")
 
 // Runtime holds compiled guest modules and the host functions that they call. Creating one costs as much as a short
-// run, so it can be reused for consecutive worlds. They do not affect each other.
+// run, so it can be reused. Any number of worlds can use it, even concurrently, and they do not affect each other.
 type Runtime struct {
 	runtime wazero.Runtime
 	modules []*readyModule
 	cache   wazero.CompilationCache
-	world   *World // the world currently using the runtime
-	lost    bool   // a guest was abandoned; see Lost
+	lost    atomic.Bool // a guest was abandoned; see Lost
 }
 
 // readyModule is a compiled module with its data section moved into a pool of initialized memories.
@@ -62,6 +62,7 @@ func NewRuntime(ctx context.Context, cacheDir string, modules ...[]byte) (*Runti
 		}
 		e.modules = append(e.modules, r)
 	}
+	moveCodeToLargePages()
 	if err := errors.Join(e.exportWASI(ctx), e.exportHostCalls(ctx)); err != nil {
 		return nil, errors.Join(fmt.Errorf("host functions: %w", err), e.Close(ctx))
 	}
@@ -70,7 +71,7 @@ func NewRuntime(ctx context.Context, cacheDir string, modules ...[]byte) (*Runti
 
 // Has reports whether the runtime is usable and its first modules are the given ones.
 func (e *Runtime) Has(modules ...[]byte) bool {
-	return !e.lost && len(modules) <= len(e.modules) &&
+	return !e.Lost() && len(modules) <= len(e.modules) &&
 		slices.EqualFunc(e.modules[:len(modules)], modules, func(r *readyModule, module []byte) bool {
 			return r.hash == ModuleHash(module)
 		})
@@ -78,11 +79,11 @@ func (e *Runtime) Has(modules ...[]byte) bool {
 
 // Lost reports whether a run was abandoned while a guest was looping without host calls. Such a guest cannot be
 // interrupted, so the runtime is unusable and the host process should exit.
-func (e *Runtime) Lost() bool { return e.lost }
+func (e *Runtime) Lost() bool { return e.lost.Load() }
 
 // Close frees the resources of the runtime. Call it after the last run.
 func (e *Runtime) Close(ctx context.Context) error {
-	if e.lost {
+	if e.Lost() {
 		return nil // the abandoned guest is still executing the code that Close would free
 	}
 	ctx = context.WithoutCancel(ctx)

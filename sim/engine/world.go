@@ -13,7 +13,7 @@ import (
 
 // Config configures a [World]. Durations are in virtual nanoseconds and may be zero.
 type Config struct {
-	Runtime *Runtime // runs one world at a time; required to run processes
+	Runtime *Runtime // required to run processes
 	Seed    Seed
 	// The base latency of each link is drawn from this range.
 	LatencyMinNanos, LatencyMaxNanos int64
@@ -55,6 +55,8 @@ type World struct {
 	tracer   *Tracer
 	current  atomic.Pointer[Process] // the process that was resumed last; Run reads it while the process runs
 	stats    Stats
+	closed   bool
+	lost     bool // a process was abandoned while it ran
 	// leak, if set, returns an offset to add to each clock reading. Tests use it to inject nondeterminism.
 	leak func(machine int, reading uint64) int64
 }
@@ -63,9 +65,6 @@ type World struct {
 func NewWorld(ctx context.Context, cfg Config) *World {
 	w := &World{cfg: cfg, ctx: ctx, tracer: cmp.Or(cfg.Tracer, &Tracer{})}
 	w.net = &Network{w: w}
-	if cfg.Runtime != nil {
-		cfg.Runtime.world = w
-	}
 	return w
 }
 
@@ -81,14 +80,12 @@ func (w *World) Stats() Stats { return w.stats }
 // Hash returns the hash of all host calls so far. Runs with the same modules, seed and API calls have the same hash.
 func (w *World) Hash() uint64 { return w.tracer.Hash() }
 
-// Close stops all processes without calling their hooks, and releases the runtime for another world.
+// Close stops all processes without calling their hooks.
 func (w *World) Close() {
-	if r := w.cfg.Runtime; r != nil {
-		if r.lost {
-			return
-		}
-		r.world = nil
+	if w.lost {
+		return
 	}
+	w.closed = true
 	for _, m := range w.machines {
 		if p := m.proc; p != nil {
 			p.killed = true
@@ -164,7 +161,8 @@ func (w *World) Run(limit int64, stop func() bool) error {
 	case err := <-ended:
 		return err
 	case <-time.After(lostAfter):
-		w.cfg.Runtime.lost = true
+		w.lost = true
+		w.cfg.Runtime.lost.Store(true)
 		if p := w.current.Load(); p != nil {
 			return fmt.Errorf("the process on %s does not block: %w", p.m.Name, context.Cause(w.ctx))
 		}

@@ -2,7 +2,6 @@ package simtest
 
 import (
 	"cmp"
-	"context"
 	"flag"
 	"fmt"
 	"os"
@@ -21,6 +20,8 @@ type failure struct {
 	log     []Line   // up to the failure
 	host    string   // of the process, if the kind is crashed
 	checker *checker // set if the kind is notLinearizable
+	// strictLoss is set if a power cut has lost something that ext4 may have kept.
+	strictLoss bool
 }
 
 // The kinds of failures.
@@ -29,53 +30,14 @@ const (
 	violated        = "invariant"
 	crashed         = "crash or exit"
 	noProgress      = "no progress"
+	idle            = "nothing was tested"
 	invalidOutput   = "invalid output"
 	unchecked       = "cannot be checked"
 	stopped         = "stopped" // by a limit on real time
 )
 
-// timings is the number of variants of the engine's random numbers with which shrink tries each removal.
-const timings = 4
-
-// shrink removes faults while a failure of the same kind remains. A removal changes the rest of the run, so the result is
-// not minimal: a remaining fault may matter only for its effect on timing.
-func (s *simulator) shrink(ctx context.Context, f *failure) *failure {
-	if f.kind == unchecked || f.kind == stopped {
-		return f
-	}
-	try := func(faults, timings uint64) {
-		for i := uint64(0); i < timings && faults != f.id.faults && ctx.Err() == nil && !s.runtime.Lost(); i++ {
-			switch next := s.run(ctx, runID{seed: f.id.seed, faults: faults, timing: f.id.timing ^ i}); {
-			case next != nil && next.kind == f.kind:
-				f = next
-			case s.runtime.Lost():
-				f.err = fmt.Errorf("%w\nwhile removing faults, SIMTEST=%v stopped: %w", f.err, next.id, next.err)
-			}
-		}
-	}
-	try(0, 1)
-	for i := range maxFaults {
-		if begun := f.begunFaults(); begun&(1<<i) != 0 {
-			try(begun&^(1<<i), timings)
-		}
-	}
-	try(f.begunFaults(), 1)
-	return f
-}
-
-// begunFaults returns the bits of the faults that began before the failure. They begin in the order of their bits.
-func (f *failure) begunFaults() uint64 {
-	later := f.id.faults
-	for _, l := range f.log {
-		if l.Host == faultHost && !strings.HasPrefix(l.Text, "end of ") {
-			later &= later - 1
-		}
-	}
-	return f.id.faults &^ later
-}
-
 // report describes the failure, and saves its files.
-func (f *failure) report(command string) string {
+func (f *failure) report(hint, command string) string {
 	lines := slices.DeleteFunc(slices.Clone(f.log), func(l Line) bool { return l.Host != faultHost })
 	timeline := "the remaining faults, and the last output (a fault may matter only for its timing):\n"
 	if len(lines) == 0 {
@@ -90,7 +52,7 @@ func (f *failure) report(command string) string {
 	if err != nil {
 		files = fmt.Sprint("not saved: ", err)
 	}
-	return fmt.Sprintf("seed %d: %s: %v\n\n%s\nfiles:  %s\nreplay: %s", f.id.seed, f.kind, f.err, timeline, files, command)
+	return fmt.Sprintf("seed %d: %s: %v\n\n%s\n%sfiles:  %s\nreplay: %s", f.id.seed, f.kind, f.err, timeline, hint, files, command)
 }
 
 // lastOutput returns the last lines of all machines, or more lines of a process that has exited.

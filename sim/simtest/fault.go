@@ -53,15 +53,16 @@ func (f *fault) String() string {
 	return text
 }
 
-func (f *fault) affects(m *engine.Machine) bool { return slices.Contains(f.hosts, m.Name) }
+func (f *fault) affects(m server) bool { return slices.Contains(f.hosts, m.Name) }
 
-func (f *fault) separates(a, b *engine.Machine) bool {
+func (f *fault) separates(a, b server) bool {
 	return f.kind == Partition && f.affects(a) && slices.Contains(f.peers, b.Name)
 }
 
 func (f *fault) kills() bool { return f.kind == Kill || f.kind == PowerCut }
 
-// drawFaults returns a seed's faults in order. Each seed uses only some kinds, so that these often occur together.
+// drawFaults returns a seed's faults in order. Half of the seeds use a single kind, which
+// can then repeat on a system that is otherwise healthy. The others use several, so that these often occur together.
 func (s *System) drawFaults(r *rand.Rand, hosts []string) (faults []*fault) {
 	kinds := slices.DeleteFunc(slices.Clone(faultKinds), func(kind Fault) bool {
 		return slices.Contains(s.Without, kind) || len(hosts) == 1 && (kind == Partition || kind == Loss)
@@ -69,12 +70,17 @@ func (s *System) drawFaults(r *rand.Rand, hosts []string) (faults []*fault) {
 	if len(kinds) == 0 {
 		return nil
 	}
-	kinds = shuffled(r, kinds)[:1+r.IntN(len(kinds))]
+	used := 1
+	if len(kinds) > 1 && r.IntN(2) == 0 {
+		used = 2 + r.IntN(len(kinds)-1)
+	}
+	kinds = shuffled(r, kinds)[:used]
+	brief := []int{1, 1, 3}[r.IntN(3)] // in four faults; a seed with mostly brief faults spends more time at work
 	for range minFaults + r.IntN(maxFaults-minFaults+1) {
 		f := &fault{kind: kinds[r.IntN(len(kinds))], calls: logUniform(r, 1, 200)}
 		f.at = time.Duration(r.Int64N(int64(s.Duration))).Truncate(time.Millisecond)
 		f.lasts = time.Duration(r.Int64N(int64(s.Duration / 4)))
-		if r.IntN(4) == 0 {
+		if r.IntN(4) < brief {
 			f.lasts /= 50 // shorter than most timeouts
 		}
 		f.lasts = min(f.lasts, s.Duration-f.at).Truncate(time.Millisecond)
@@ -119,9 +125,9 @@ func (c *cluster) begin(f *fault) {
 		case f.kind == Kill && !c.isDown(m):
 			m.KillAfter(f.calls, nil)
 		case f.kind == PowerCut && !c.isDown(m):
-			m.KillAfter(f.calls, func() { m.PowerCut(nil) })
+			m.KillAfter(f.calls, func() { c.cutPower(m) })
 		case f.kind == PowerCut:
-			m.PowerCut(nil)
+			c.cutPower(m)
 		case f.kind == Pause:
 			m.Pause(int64(f.lasts))
 		case f.kind == Freeze:
@@ -132,6 +138,11 @@ func (c *cluster) begin(f *fault) {
 	}
 	c.active = append(c.active, f)
 	c.setLinks()
+}
+
+func (c *cluster) cutPower(m server) {
+	loss := m.PowerCut(nil)
+	c.strictLoss = c.strictLoss || !m.Disk.Ext4 && loss.Names+loss.Zeroed > 0
 }
 
 func (c *cluster) end(f *fault) {
@@ -147,13 +158,13 @@ func (c *cluster) end(f *fault) {
 			if p := m.Process(); p != nil {
 				p.Kill() // the fault was shorter than the delay of the kill
 			}
-			c.start(m)
+			c.startServer(m)
 		}
 	}
 }
 
 // isDown reports whether an active fault keeps a server from running.
-func (c *cluster) isDown(m *engine.Machine) bool {
+func (c *cluster) isDown(m server) bool {
 	return slices.ContainsFunc(c.active, func(f *fault) bool { return f.kills() && f.affects(m) })
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"holdfast/sim/build"
 	"holdfast/sim/engine"
 
 	"github.com/stretchr/testify/require"
@@ -15,13 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var compilePrograms = sync.OnceValues(func() (*engine.Runtime, error) {
-	module, err := build.Program(context.Background(), "./testdata/programs")
-	if err != nil {
-		return nil, err
-	}
-	return engine.NewRuntime(context.Background(), "", module, module)
-})
+var compilePrograms = sync.OnceValues(func() (*engine.Runtime, error) { return compile(context.Background(), "./testdata/programs") })
 
 // simulate returns a simulator for testdata/programs in the given mode.
 func simulate(t *testing.T, mode string, s System) *simulator {
@@ -30,17 +23,16 @@ func simulate(t *testing.T, mode string, s System) *simulator {
 	require.NoError(t, err)
 	s.Env = append(s.Env, "MODE="+mode)
 	s.setDefaults()
-	return &simulator{System: s, runtime: runtime}
+	sim, err := newSimulator(s)
+	require.NoError(t, err)
+	sim.runtime = runtime
+	return sim
 }
 
 // search returns the first failure of the system's seeds, or nil.
 func search(t *testing.T, s *simulator) *failure {
-	for seed := range uint64(s.Seeds) {
-		if f := s.run(t.Context(), runID{seed: seed + 1, faults: allFaults}); f != nil {
-			return f
-		}
-	}
-	return nil
+	_, f := s.search(t.Context(), runID{seed: 1, faults: allFaults}, uint64(s.Seeds), func(uint64) {})
+	return f
 }
 
 // counter is the model of testdata/programs.

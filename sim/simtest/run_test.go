@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -62,12 +63,12 @@ func TestShrinkingLeavesTheCause(t *testing.T) {
 	var f *failure
 	for seed := uint64(1); f == nil || f.begunFaults() < 0b111; seed++ {
 		require.Less(t, seed, uint64(100))
-		f = s.run(t.Context(), runID{seed: seed, faults: allFaults})
+		f = s.run(t.Context(), runID{seed: seed, faults: allFaults}, nil).failure
 	}
 	f = s.shrink(t.Context(), f)
 
 	t.Setenv("TMPDIR", t.TempDir())
-	report := f.report("COMMAND")
+	report := f.report("", "COMMAND")
 	assert.Regexp(t, `^seed \d+: history: counter is not linearizable; the last operations that took effect:
 ( +[\d.]+s to [\d.]+s c\d add → "\d+"\n)+ +[\d.]+s to [\d.]+s c\d add → "\d", but the model returns "\d+".*
 
@@ -84,7 +85,7 @@ replay: COMMAND$`, report)
 
 	id, _, _, err := selectRuns(f.id.String(), 0)
 	require.NoError(t, err)
-	assert.Equal(t, f.log, s.run(t.Context(), id).log, "a replay repeats the run")
+	assert.Equal(t, f.log, s.run(t.Context(), id, nil).failure.log, "a replay repeats the run")
 }
 
 func TestInvariantFailsAtItsShortestPrefix(t *testing.T) {
@@ -130,6 +131,14 @@ func TestMistakesAreReported(t *testing.T) {
 			system: System{Args: []string{"-id", "node-{host}"}, Env: []string{"EXTRA=a=b"}},
 			want:   "[s1 -id node-s1 s1 s1 s2 s3] a=b",
 		},
+		{
+			mode: "arguments",
+			system: System{
+				Args: []string{"-v"}, HostArgs: func(host string) []string { return []string{"-id", host[1:]} },
+				Env: []string{"EXTRA={host}"}, Files: fstest.MapFS{"etc/config": {Data: []byte("text")}},
+			},
+			want: "[s1 -v -id 1] s1 text",
+		},
 	} {
 		c.system.Model = counter
 		s := simulate(t, c.mode, c.system)
@@ -139,7 +148,7 @@ func TestMistakesAreReported(t *testing.T) {
 			f = s.shrink(t.Context(), f)
 			assert.True(t, f.id.faults == 0 || f.kind == unchecked, c.want)
 		}
-		assert.Contains(t, f.report(""), c.want)
+		assert.Contains(t, f.report("", ""), c.want)
 	}
 }
 
@@ -150,7 +159,7 @@ func TestTimeoutIsNotAPass(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errTimeout)
 	assert.Same(t, found, s.shrink(ctx, found))
-	f := s.run(ctx, runID{seed: 1})
+	f := s.run(ctx, runID{seed: 1}, nil).failure
 	require.NotNil(t, f)
 	assert.ErrorIs(t, f.err, errTimeout)
 }

@@ -41,15 +41,18 @@ func TestScripts(t *testing.T) {
 
 // The script register.txtar tests the example's other bug.
 func TestExampleLosesEarlyAcknowledgments(t *testing.T) {
-	runtime, err := compile(t.Context(), "../../docs/examples/register/server", "../../docs/examples/register/client")
-	require.NoError(t, err)
-	s := &simulator{runtime: runtime, System: System{Env: []string{"BUG=early-ack"}, Model: func(state, input string) (string, string) {
+	system := System{Server: "../../docs/examples/register/server", Client: "../../docs/examples/register/client", Env: []string{"BUG=early-ack"}}
+	system.Model = func(state, input string) (string, string) {
 		next, _ := text(state, input)
 		return next, next
-	}}}
-	s.setDefaults()
+	}
+	system.setDefaults()
+	s, err := newSimulator(system)
+	require.NoError(t, err)
+	s.runtime, err = compile(t.Context(), s.Server, s.Client)
+	require.NoError(t, err)
 	f := search(t, s)
 	require.NotNil(t, f)
 	assert.Equal(t, notLinearizable, f.kind)
-	assert.NoError(t, runtime.Close(t.Context()))
+	assert.NoError(t, s.runtime.Close(t.Context()))
 }

@@ -26,7 +26,7 @@ var boundaries = []struct {
 	{
 		from:   "holdfast/sim/simtest",
 		denied: module,
-		except: []string{"holdfast/sim/engine", "holdfast/sim/build"},
+		except: []string{"holdfast/sim/engine", "holdfast/sim/disk", "holdfast/sim/build", "holdfast/sim/internal/cputime"},
 		advice: "a user's test must not depend on the store",
 	},
 	{

@@ -4,6 +4,7 @@ package net
 
 import (
 	"context"
+	"internal/stringslite"
 	"net/netip"
 	"os"
 	"sync"
@@ -139,6 +140,14 @@ func simLookupIP(ctx context.Context, name string) (addrs []IPAddr, err error) {
 		addrs = append(addrs, IPAddr{IP: ParseIP(ip)})
 	}
 	return addrs, err
+}
+
+// simLookupCNAME returns the name itself, because there are no aliases.
+func simLookupCNAME(ctx context.Context, name string) (string, error) {
+	if _, err := simLookupHost(ctx, name); err != nil {
+		return "", err
+	}
+	return stringslite.TrimSuffix(name, ".") + ".", nil
 }
 
 // simPoller waits for ready sockets on behalf of all goroutines. The runtime's poller would instead pass every socket

@@ -3,7 +3,9 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
+	"io"
 	"log"
 	"math/rand/v2"
 	"net"
@@ -30,7 +32,14 @@ func main() {
 	case "s usage":
 		log.Fatal("unknown flag", strings.Repeat("\n  -flag", 20))
 	case "s arguments":
-		log.Fatal(os.Args, " ", os.Getenv("EXTRA"))
+		config, _ := os.ReadFile("/etc/config") // most tests have none
+		log.Fatal(os.Args, " ", os.Getenv("EXTRA"), " ", string(config))
+	case "s late":
+		time.Sleep(6 * time.Second)
+		serve()
+	case "s slow start":
+		time.Sleep(4 * time.Second)
+		serve()
 	case "c silent", "s wrong port":
 		time.Sleep(time.Hour)
 	case "c print", "c observe":
@@ -122,6 +131,23 @@ func increment() int64 {
 	}
 	mu.Lock()
 	defer mu.Unlock()
+	if mode == "synced file" {
+		return appendByte()
+	}
 	counter++
 	return counter
+}
+
+// appendByte extends a file, and returns its size. It never syncs the directory.
+func appendByte() int64 {
+	f, err := os.OpenFile("counter", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	if err != nil {
+		log.Fatal(err)
+	}
+	_, err = f.WriteString("x")
+	size, seekErr := f.Seek(0, io.SeekEnd)
+	if err := errors.Join(err, seekErr, f.Sync(), f.Close()); err != nil {
+		log.Fatal(err)
+	}
+	return size
 }
