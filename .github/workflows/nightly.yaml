@@ -11,7 +11,7 @@ permissions:
 jobs:
   tests:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 150
     # The tests compare Holdfast with Debian 12's etcd 3.4, and create network namespaces and cgroups.
     container:
       image: golang:1.27-bookworm

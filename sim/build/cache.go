@@ -61,23 +61,22 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// cached returns the content of a file. If the file is missing, it is created from the file that build writes.
-func cached(name string, build func(out string) error) ([]byte, error) {
+// cached returns the content of a file. If the file is missing, it is created with the result of build.
+func cached(name string, build func() ([]byte, error)) ([]byte, error) {
 	if content, err := os.ReadFile(name); !errors.Is(err, fs.ErrNotExist) {
 		return content, err
 	}
-	temp, err := os.MkdirTemp(filepath.Dir(name), "incomplete")
+	content, err := build()
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(temp)
-	out := filepath.Join(temp, filepath.Base(name))
-	if err := build(out); err != nil {
-		return nil, err
-	}
-	content, err := os.ReadFile(out)
+	temp, err := os.CreateTemp(filepath.Dir(name), "incomplete")
 	if err != nil {
 		return nil, err
 	}
-	return content, os.Rename(out, name)
+	_, err = temp.Write(content)
+	if err := errors.Join(err, temp.Sync(), temp.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(temp.Name()))
+	}
+	return content, os.Rename(temp.Name(), name)
 }

@@ -35,10 +35,17 @@ func Interrupt(point uint32) {
 	}
 }
 
+// Preempt lets other goroutines run, unless a library has pinned this one.
+func Preempt() {
+	if getg().m.locks == 0 {
+		Gosched()
+	}
+}
+
 func interrupt(point uint32) {
 	x := (point ^ interruptSalt) * 0x85ebca6b
 	x = (x ^ x>>13) * 0xc2b2ae35
-	if (x^x>>16)%interruptPoints != 0 || getg().m.locks != 0 { // a library can pin its goroutine
+	if (x^x>>16)%interruptPoints != 0 || getg().m.locks != 0 {
 		return
 	}
 	if interruptBoostEnd != 0 && interruptNow > interruptBoostEnd {

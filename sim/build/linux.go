@@ -14,6 +14,8 @@ var (
 	syscallLock string
 	//go:embed _syscall/mmap.go
 	syscallMmap string
+	//go:embed _syscall/unsupported.go
+	syscallUnsupported string
 )
 
 const (
@@ -26,6 +28,7 @@ var linux = []patch.Edit{
 	stdFile("syscall/sim_calls.go", syscallCalls),
 	stdFile("syscall/sim_lock.go", syscallLock),
 	stdFile("syscall/sim_mmap.go", syscallMmap),
+	stdFile("syscall/sim_unsupported.go", syscallUnsupported),
 	stdFile("runtime/sim_exports.go", `package runtime
 
 import "unsafe"
@@ -59,6 +62,10 @@ func AllocateOutsideHeap(n int) []byte {
 	stdPrologue(wasiCalls, "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno)", "return 0, 0, simSyscall(trap, a1, a2, a3)"),
 	stdPrologue(wasiCalls, "func Syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno)", "return Syscall(trap, a1, a2, a3)"),
 	stdPrologue(wasiCalls, "(pid int, handle uintptr, err error)", `return 0, 0, limitError("subprocesses")`),
+	stdPrologue("os/exec/exec.go", "func (c *Cmd) Start() error", "if _, _, err := syscall.StartProcess(c.Path, c.Args, nil); err != nil { return err }"),
+	stdPrologue("syscall/net_wasip1.go", "func SetsockoptInt(fd, level, opt int, value int) error", "return simSetsockopt(level, opt)"),
+	{Module: patch.GOROOT, File: wasiCalls, Old: "type SysProcAttr struct {", New: "type SysProcAttr struct { Setsid, Setpgid bool; Pgid int; Pdeathsig Signal"},
+	stdPrologue(wasiCalls, "func Getrlimit(which int, lim *Rlimit) error", `return limitError("resource limits")`),
 	{Module: patch.GOROOT, File: "runtime/runtime.go", Old: "return int(physPageSize)", New: "return 4096"},
 	stdPrologue("os/sys_bsd.go", "func hostname() (name string, err error)", "return runtime_args()[0], nil"),
 }

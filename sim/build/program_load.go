@@ -18,7 +18,7 @@ import (
 
 // listedPackage and listedModule are parts of the output of go list.
 type listedPackage struct {
-	Name, ImportPath, Dir                       string
+	ImportPath, Dir                             string
 	GoFiles, IgnoredGoFiles, SFiles, EmbedFiles []string
 	Standard                                    bool
 	Module                                      *listedModule // nil in the standard library, and if the package is missing
@@ -31,7 +31,21 @@ type listedModule struct {
 	Replace                         *listedModule
 }
 
-type godebug struct{ Key, Value string }
+// modFile is a part of the output of go mod edit.
+type modFile struct {
+	Godebug []struct{ Key, Value string }
+	Replace []struct {
+		Old, New struct{ Path, Version string }
+	}
+}
+
+func readModFile(ctx context.Context, name string) (modFile, error) {
+	files, err := runJSON[modFile](goCommand(ctx, "", "mod", "edit", "-json", name))
+	if err != nil {
+		return modFile{}, err
+	}
+	return files[0], nil
+}
 
 // loadProgram reads a main package, and all packages that it imports on any of the platforms. It can write to the directory temp.
 func loadProgram(ctx context.Context, pkg, temp string) (*program, error) {
@@ -47,12 +61,6 @@ func loadProgram(ctx context.Context, pkg, temp string) (*program, error) {
 		return nil, fmt.Errorf("%s matches no package", pkg)
 	}
 	main := listed[len(listed)-1]
-	switch {
-	case main.Error != nil && main.Name == "":
-		return nil, errors.New(main.Error.Err)
-	case main.Name != "main" || main.Module == nil:
-		return nil, errors.New("not a main package; specify the package that contains func main")
-	}
 	p := &program{packages: map[string]*sourcePackage{}}
 	for len(listed) > 0 {
 		missing, err := p.add(listed)
@@ -64,14 +72,15 @@ func loadProgram(ctx context.Context, pkg, temp string) (*program, error) {
 		}
 	}
 	p.main = p.packages[main.ImportPath]
-	if main.Module.Main {
-		files, err := runJSON[struct{ Godebug []godebug }](goCommand(ctx, dir, "mod", "edit", "-json"))
-		if err != nil {
-			return nil, err
-		}
-		p.godebug = files[0].Godebug
+	switch {
+	case p.main.unusable() && main.Error != nil:
+		return nil, errors.New(main.Error.Err)
+	case len(p.main.variants) == 0 || p.main.variants[0].name != "main":
+		return nil, errors.New("not a main package; specify the package that contains func main")
+	case main.Module.GoMod != "": // a vendored module has none
+		p.modFile, err = readModFile(ctx, main.Module.GoMod)
 	}
-	return p, nil
+	return p, err
 }
 
 // locate returns the directory in which the go command finds a package, and its name there. A package with a version gets a
@@ -88,11 +97,41 @@ func locate(ctx context.Context, pkg, temp string) (dir, name string, err error)
 		return "", pkg, nil
 	}
 	dir = filepath.Join(temp, "download")
+	return dir, name, download(ctx, dir, pkg)
+}
+
+// download creates a module in dir that requires a package, which has the form PATH@VERSION. Unlike go install, it accepts
+// replace lines in the package's go.mod. It ignores those for directories, which are not published with the module.
+func download(ctx context.Context, dir, pkg string) error {
 	if err := writeFiles(dir, map[string]string{"go.mod": "module download\n\ngo " + languageVersion + "\n"}); err != nil {
-		return "", "", err
+		return err
+	}
+	if _, err := run(goCommand(ctx, dir, "get", pkg)); err != nil {
+		return err
+	}
+	name, _, _ := strings.Cut(pkg, "@")
+	path, err := run(goCommand(ctx, dir, "list", "-e", "-find", "-f", "{{.Module.GoMod}}", name))
+	if err != nil {
+		return err
+	}
+	original, err := readModFile(ctx, strings.TrimSpace(string(path)))
+	if err != nil {
+		return err
+	}
+	var edits []string
+	for _, r := range original.Replace {
+		if old := strings.TrimSuffix(r.Old.Path+"@"+r.Old.Version, "@"); r.New.Version != "" {
+			edits = append(edits, fmt.Sprintf("-replace=%s=%s@%s", old, r.New.Path, r.New.Version))
+		}
+	}
+	if len(edits) == 0 {
+		return nil
+	}
+	if _, err := run(goCommand(ctx, dir, append([]string{"mod", "edit"}, edits...)...)); err != nil {
+		return err
 	}
 	_, err = run(goCommand(ctx, dir, "get", pkg))
-	return dir, name, err
+	return err
 }
 
 // add reads the packages that are new, and returns the import paths that are still missing.
@@ -163,7 +202,7 @@ func listDependencies(ctx context.Context, dir string, packages ...string) ([]li
 	if len(packages) == 0 {
 		return nil, nil
 	}
-	const fields = "-json=Name,ImportPath,Dir,GoFiles,IgnoredGoFiles,SFiles,EmbedFiles,Standard,Module,Error"
+	const fields = "-json=ImportPath,Dir,GoFiles,IgnoredGoFiles,SFiles,EmbedFiles,Standard,Module,Error"
 	return runJSON[listedPackage](goCommand(ctx, dir, append([]string{"list", "-e", "-deps", "-buildvcs=false", fields, "--"}, packages...)...))
 }
 

@@ -29,7 +29,7 @@ func (m *listedModule) goLine() string {
 func (p *program) moduleFiles() map[string]string {
 	main := p.main.Module
 	mod := fmt.Sprintf("module %s\n\ngo %s\n", main.Path, main.goLine())
-	for _, setting := range p.godebug {
+	for _, setting := range p.modFile.Godebug {
 		mod += fmt.Sprintf("godebug %s=%s\n", setting.Key, setting.Value)
 	}
 	vendored := map[string]string{} // the lines of each module

@@ -17,7 +17,7 @@ const unixPackage = "golang.org/x/sys/unix"
 
 // portableName returns a name for a Go file that does not restrict it to another platform.
 func portableName(name string) string {
-	guest := platformContext("wasip1/wasm")
+	guest := platformContext(guestPlatform)
 	guest.OpenFile = func(string) (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("package p")), nil }
 	if matches, err := guest.MatchFile("", name); matches && err == nil {
 		return name

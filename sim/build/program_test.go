@@ -4,7 +4,6 @@ package build
 
 import (
 	"bytes"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -30,22 +29,26 @@ func module(t *testing.T, dep map[string]string) string {
 func TestProgramUsesFirstPlatformThatCompiles(t *testing.T) {
 	const other = "//go:build !linux\n\npackage dep\n\nconst Name = \"<fallback>\"\n"
 	for name, c := range map[string]struct {
-		files map[string]string
-		want  string
+		files           map[string]string
+		want, fallbacks string
 	}{
 		"Linux": {want: "<linux>", files: map[string]string{
 			"other.go":   other,
 			"a_linux.go": "package dep\n\nimport \"syscall\"\n\nconst Name, _ = \"<linux>\", syscall.LOCK_EX\n",
 		}},
+		"a local file for the simulator": {want: "<wasip1>", files: map[string]string{
+			"a_linux.go":  "package dep\n\nconst Name = \"<linux>\"\n",
+			"a_wasip1.go": "package dep\n\nconst Name = \"<wasip1>\"\n",
+		}},
 		"a CPU": {want: "<amd64>", files: map[string]string{
 			"a.go":       "package dep\n\nconst Name = name\n",
 			"b_amd64.go": "// +build linux\r\n\r\npackage dep\r\n\r\nconst name = \"<amd64>\"\r\n",
 		}},
-		"a missing call": {want: "<fallback>", files: map[string]string{
+		"a missing call": {want: "<fallback>", fallbacks: "example.com/dep (a_linux_.go:5:23: undefined: syscall.EpollCreate1)", files: map[string]string{
 			"other.go":   other,
 			"a_linux.go": "package dep\n\nimport \"syscall\"\n\nvar Name, _ = syscall.EpollCreate1(0)\n",
 		}},
-		"an import that cannot compile": {want: "<fallback>", files: map[string]string{
+		"an import that cannot compile": {want: "<fallback>", fallbacks: "example.com/dep (epoll/epoll.go:5:21: undefined: syscall.EpollCreate1)", files: map[string]string{
 			"other.go":       other,
 			"a_linux.go":     "package dep\n\nimport \"example.com/dep/epoll\"\n\nvar Name = epoll.FD\n",
 			"epoll/epoll.go": "package epoll\n\nimport \"syscall\"\n\nvar FD, _ = syscall.EpollCreate1(0)\n",
@@ -56,8 +59,9 @@ func TestProgramUsesFirstPlatformThatCompiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			compiled, err := Program(t.Context(), module(t, c.files))
+			compiled, fallbacks, err := ProgramWithFallbacks(t.Context(), module(t, c.files))
 			require.NoError(t, err)
+			assert.Equal(t, c.fallbacks, fallbacks)
 			assert.True(t, contains(compiled, c.want))
 		})
 	}
@@ -106,11 +110,13 @@ func TestCacheBuildsOnceAndKeepsNewestFiles(t *testing.T) {
 	dir := t.TempDir()
 	builds := 0
 	for _, name := range []string{"a", "b", "a", "c"} {
-		content, err := cached(filepath.Join(dir, name), func(out string) error {
+		path := filepath.Join(dir, name)
+		content, err := cached(path, func() ([]byte, error) {
 			builds++
-			return errors.Join(os.WriteFile(out, []byte(name), 0o600), os.Chtimes(out, time.Time{}, time.Unix(int64(builds), 0)))
+			return []byte(name), nil
 		})
 		require.NoError(t, err)
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(int64(name[0]), 0)))
 		assert.Equal(t, name, string(content))
 	}
 	assert.Equal(t, 3, builds)

@@ -17,7 +17,9 @@ import (
 // platforms lists the targets whose files are tried for each package, in order. Linux comes first, because the files for
 // WebAssembly are often stubs without locks or mappings. Its files fail to compile if they need more than _syscall provides.
 // Some packages have constants only for real CPUs, and some stubs are only for browsers.
-var platforms = []string{"linux/wasm", "linux/amd64", "wasip1/wasm", "js/wasm"}
+var platforms = []string{"linux/wasm", "linux/amd64", guestPlatform, "js/wasm"}
+
+const guestPlatform = "wasip1/wasm"
 
 // sourcePackage is a package of a program.
 type sourcePackage struct {
@@ -29,9 +31,9 @@ type sourcePackage struct {
 
 // variant is the form of a package on one platform.
 type variant struct {
-	platform string
-	files    map[string]string // by slash-separated path within the package
-	imports  []string
+	platform, name string
+	files          map[string]string // by slash-separated path within the package
+	imports        []string
 }
 
 // unusable reports whether the package cannot be imported.
@@ -66,6 +68,20 @@ func platformContext(platform string) gobuild.Context {
 	return c
 }
 
+// platforms returns the targets to try. Local files for wasip1 come first, because they were written for the simulator.
+func (p listedPackage) platforms() []string {
+	if p.Module == nil || p.Dir == "" {
+		return nil
+	}
+	if p.isLocal() {
+		guest := platformContext(guestPlatform)
+		if found, _ := guest.ImportDir(p.Dir, 0); slices.Contains(found.AllTags, guest.GOOS) { // the compiler reports invalid files
+			return append([]string{guestPlatform}, platforms...)
+		}
+	}
+	return platforms
+}
+
 // readPackage reads the distinct variants of a package.
 func readPackage(l listedPackage) (*sourcePackage, error) {
 	s := &sourcePackage{listedPackage: l}
@@ -73,10 +89,7 @@ func readPackage(l listedPackage) (*sourcePackage, error) {
 		return s, nil
 	}
 	var tried [][]string
-	for _, platform := range platforms {
-		if l.Module == nil || l.Dir == "" {
-			break
-		}
+	for _, platform := range l.platforms() {
 		target := platformContext(platform)
 		found, _ := target.ImportDir(l.Dir, 0) // the compiler reports invalid files better
 		names := slices.Concat(found.GoFiles, l.EmbedFiles)
@@ -87,7 +100,7 @@ func readPackage(l listedPackage) (*sourcePackage, error) {
 			continue
 		}
 		tried = append(tried, names)
-		v := variant{platform: platform, files: map[string]string{}, imports: found.Imports}
+		v := variant{platform: platform, name: found.Name, files: map[string]string{}, imports: found.Imports}
 		for i, name := range names {
 			content, err := os.ReadFile(filepath.Join(l.Dir, name))
 			if err != nil {
@@ -112,28 +125,39 @@ func readPackage(l listedPackage) (*sourcePackage, error) {
 }
 
 // selectVariants compiles the program, and replaces the variants that fail with the next ones, until none fails.
-func (p *program) selectVariants(ctx context.Context, c compiler) error {
+// It returns a line for each package that thereby lost its files for Linux.
+func (p *program) selectVariants(ctx context.Context, c compiler) (fallbacks string, _ error) {
 	for p.rejectImportersOfUnusable(); !p.main.unusable(); p.rejectImportersOfUnusable() {
 		if err := p.writePackages(c.dir); err != nil {
-			return err
+			return "", err
 		}
 		compiled, err := runJSON[listedPackage](c.command(ctx, "list", "-e", "-deps", "-export", "-json=ImportPath,Error,Export", p.main.ImportPath))
 		if err != nil {
-			return err
+			return "", err
 		}
-		compiled = slices.DeleteFunc(compiled, func(l listedPackage) bool { return l.Error == nil })
-		if len(compiled) == 0 {
-			return nil
+		failed := slices.DeleteFunc(slices.Clone(compiled), func(l listedPackage) bool { return l.Error == nil })
+		if len(failed) == 0 {
+			return p.describeFallbacks(compiled), nil
 		}
-		for _, l := range compiled {
+		for _, l := range failed {
 			s := p.packages[l.ImportPath]
 			if s == nil || s.unusable() { // only the standard library can have imported it, so there is no alternative
-				return errors.New(l.Error.Err)
+				return "", errors.New(l.Error.Err)
 			}
 			s.reject(s.failure(l.Error.Err))
 		}
 	}
-	return p.main.err
+	return "", p.main.err
+}
+
+func (p *program) describeFallbacks(compiled []listedPackage) (lines string) {
+	for _, l := range compiled {
+		if s := p.packages[l.ImportPath]; s != nil && s.err != nil && !strings.HasPrefix(s.written.platform, "linux/") {
+			reason := strings.Split(s.err.Error(), "\n")[1] // the compiler's first message; see failure
+			lines += fmt.Sprintf("%s (%s)\n", l.ImportPath, strings.TrimPrefix(reason, l.ImportPath+"/"))
+		}
+	}
+	return strings.TrimSpace(lines)
 }
 
 // rejectImportersOfUnusable discards variants until none that is in use imports an unusable package.

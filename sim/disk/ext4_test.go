@@ -58,6 +58,15 @@ func TestExt4LosesLessThanPOSIX(t *testing.T) {
 			steps: func(m sys.FS) { write(t, m, "f", "x"); syncPath(t, m, ".") },
 			posix: []string{"[f:0]", "[f:]", "[f:x]"}, ext4: []string{"[f:]", "[f:x]"},
 		},
+		"a rewrite": {
+			steps: func(m sys.FS) {
+				require.Zero(t, write(t, m, "f", "old").Sync())
+				syncPath(t, m, ".")
+				_, errno := open(t, m, "f", sys.O_WRONLY|sys.O_TRUNC).Write([]byte("x"))
+				require.Zero(t, errno)
+			},
+			posix: []string{"[f:0]", "[f:]", "[f:old]", "[f:x]", "[f:xld]"}, ext4: []string{"[f:]", "[f:old]", "[f:x]"},
+		},
 		"a write with O_SYNC": {
 			steps: func(m sys.FS) {
 				_, errno := open(t, m, "f", sys.O_CREAT|sys.O_WRONLY|sys.O_SYNC).Write([]byte("x"))

@@ -1,6 +1,9 @@
 package disk
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // Mode determines which unsynced changes survive a power cut.
 type Mode string
@@ -63,8 +66,8 @@ func (d *Disk) PowerCut(chance Chance) Loss {
 		n.nlink = 1
 		if !n.file.clean() {
 			data := n.file.surviving(loss.Mode, sectors, by)
-			if end := n.file.durableSize; d.Ext4 && len(data) > end { // a new length is committed after the data
-				copy(data[end:], n.file.data[end:])
+			if d.Ext4 {
+				data = n.file.withoutHoles(data)
 			}
 			n.file.restart(data)
 		}
@@ -133,6 +136,16 @@ func (f *file) surviving(mode Mode, quarters int, by *randomSource) []byte {
 		}
 	}
 	return out
+}
+
+// withoutHoles adjusts the surviving contents of the file to ext4, which commits a new length only after the data.
+func (f *file) withoutHoles(surviving []byte) []byte {
+	if f.lowest < f.durableSize && bytes.Equal(surviving, f.durable()) { // a truncation is lost, with all that followed it
+		return surviving
+	}
+	surviving = surviving[:min(len(surviving), len(f.data))]
+	copy(surviving[f.lowest:], f.data[f.lowest:])
+	return surviving
 }
 
 // firstSectors returns the file's contents with a random prefix of its changed sectors applied, as after a torn append.

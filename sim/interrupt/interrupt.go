@@ -67,7 +67,7 @@ var %[1]sCount uint16
 
 func %[1]s() {
 	simulatedTime_.Now()
-	` + runtimeName + `.Gosched()
+	` + runtimeName + `.Preempt()
 }
 `
 

@@ -1,7 +1,6 @@
 package simtest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +18,8 @@ type cluster struct {
 	servers  []server
 	active   []*fault
 	duration time.Duration // System.Duration
-	// The faults occur between these times. A run without faults counts its whole Duration.
-	faultsBegin, faultsEnd    time.Duration
+	// Progress between these times shows that the system recovers while faults continue. Without faults, they span the duration.
+	firstRepair, lastRepair   time.Duration
 	duringFaults, afterFaults int      // lines of progress
 	strictLoss                bool     // a power cut has lost something that ext4 may have kept
 	crash                     *failure // set when a process exits or prints too much
@@ -33,7 +32,7 @@ type cluster struct {
 // newCluster starts the machines of a run, and schedules its faults.
 func (s *simulator) newCluster(ctx context.Context, id runID) *cluster {
 	r := rand.New(rand.NewPCG(id.seed, 0))
-	c := &cluster{duration: s.Duration}
+	c := &cluster{duration: s.Duration, lastRepair: s.Duration}
 	c.world = engine.NewWorld(ctx, engine.Config{
 		Runtime:         s.runtime,
 		Seed:            engine.Seed(id.seed | id.timing<<60),
@@ -47,7 +46,7 @@ func (s *simulator) newCluster(ctx context.Context, id runID) *cluster {
 			switch l := c.print(m.Name, text); {
 			case l.At > s.Duration && s.Progress(l):
 				c.afterFaults++
-			case l.At > c.faultsBegin && l.At <= c.faultsEnd && s.Progress(l):
+			case l.At > c.firstRepair && l.At <= c.lastRepair && s.Progress(l):
 				c.duringFaults++
 			}
 			if c.logBytes > maxLogBytes {
@@ -63,20 +62,21 @@ func (s *simulator) newCluster(ctx context.Context, id runID) *cluster {
 	}
 	hosts := s.hosts()
 	for i, scheduler := range drawSchedulers(r, len(hosts)) {
+		scheduler.heavy = scheduler.heavy && !s.calm
 		m := machine(hosts[i], s.args[hosts[i]])
 		c.servers = append(c.servers, server{Machine: m, scheduler: scheduler, env: m.Env})
 	}
+	var ends []time.Duration
 	for i, f := range s.drawFaults(r, hosts) {
 		if id.faults&(1<<i) != 0 {
 			c.world.At(int64(f.at), func() { c.begin(f) })
 			c.world.At(int64(f.at+f.lasts), func() { c.end(f) })
-			if c.faultsEnd == 0 {
-				c.faultsBegin = f.at
-			}
-			c.faultsEnd = max(c.faultsEnd, f.at+f.lasts)
+			ends = append(ends, f.at+f.lasts)
 		}
 	}
-	c.faultsEnd = cmp.Or(c.faultsEnd, s.Duration)
+	if len(ends) > 0 {
+		c.firstRepair, c.lastRepair = slices.Min(ends), slices.Max(ends)
+	}
 	for _, m := range c.servers {
 		c.startServer(m)
 	}

@@ -4,8 +4,9 @@
 // This package is experimental, and its API can change in any release.
 //
 // [Run] builds a server and a client, which import nothing from Holdfast, and simulates them once for each seed. A run
-// injects 4 to 16 faults and repairs them, and then requires 50 successful operations within a virtual minute. If it
-// fails, Run removes as many faults as it can, and prints a command that repeats the failure.
+// injects 4 to 16 faults and repairs them, and then requires 50 successful operations within a virtual minute. Most runs
+// must also have successful operations during their faults. If a run fails, Run removes as many faults as it can, and prints a
+// command that repeats the failure.
 //
 // A pass is weak evidence. A bug that needs two faults at the same time can survive hundreds of seeds.
 //

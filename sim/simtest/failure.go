@@ -22,6 +22,7 @@ type failure struct {
 	checker *checker // set if the kind is notLinearizable
 	// strictLoss is set if a power cut has lost something that ext4 may have kept.
 	strictLoss bool
+	preempted  []string // the servers that were preempted heavily
 }
 
 // The kinds of failures.
@@ -42,6 +43,9 @@ func (f *failure) report(hint, command string) string {
 	timeline := "the remaining faults, and the last output (a fault may matter only for its timing):\n"
 	if len(lines) == 0 {
 		timeline = "no fault remains; the last output:\n"
+	}
+	if len(f.preempted) > 0 {
+		timeline = fmt.Sprintf("goroutines were preempted heavily on %v\n%s", f.preempted, timeline)
 	}
 	lines = append(lines, f.lastOutput()...)
 	slices.SortFunc(lines, func(a, b Line) int { return cmp.Compare(a.At, b.At) })
@@ -91,9 +95,9 @@ func (f *failure) save() (string, error) {
 	return picture + " " + log, f.checker.draw(picture, f.log)
 }
 
-// command returns a shell command that repeats a run, in any directory of the test's module. It includes the environment
+// command returns a shell command that repeats the selected runs, in any directory of the test's module. It includes the environment
 // variables that the test passes to the programs, the build tags, and the test's own flags.
-func (s *System) command(test string, id runID) string {
+func (s *simulator) command(test, selection string) string {
 	var words []string
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
 		if key, value, _ := strings.Cut(variable, "="); s.contains(key, value) {
@@ -101,7 +105,7 @@ func (s *System) command(test string, id runID) string {
 		}
 	}
 	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test), "/", "$/^") + "$"
-	words = append(words, "SIMTEST="+id.String(), "go", "test", "-run", shellQuote(pattern))
+	words = append(words, "SIMTEST="+selection, "go", "test", "-v", "-run", shellQuote(pattern))
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, setting := range info.Settings {
 			if setting.Key == "-tags" {
@@ -122,9 +126,16 @@ func (s *System) command(test string, id runID) string {
 
 // contains guesses whether the settings contain the value of an environment variable. A short value is too common, so the
 // name must appear too. An unnecessary variable in a command is harmless.
-func (s *System) contains(key, value string) bool {
-	settings := strings.Join(slices.Concat([]string{s.Server, s.Client}, s.Args, s.Env), " ")
-	appears, _ := regexp.MatchString(`(^|[ =,/])`+regexp.QuoteMeta(value)+`($|[ ,/])`, settings) // only invalid UTF-8 is an error
+func (s *simulator) contains(key, value string) bool {
+	words := slices.Concat([]string{s.Server, s.Client}, s.Env)
+	for _, kind := range s.Without {
+		words = append(words, string(kind))
+	}
+	for _, host := range s.hosts() {
+		words = append(words, s.args[host]...)
+	}
+	settings := strings.Join(append(words, s.Args...), " ")
+	appears, _ := regexp.MatchString(`(^|[ =,/@])`+regexp.QuoteMeta(value)+`($|[ ,/])`, settings) // only invalid UTF-8 is an error
 	return appears && value != "" && (len(value) > 2 || strings.Contains(strings.ToLower(settings), strings.ToLower(key)))
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 func TestSystemCallsBehaveAsOnLinux(t *testing.T) {
-	runtime, err := compile(t.Context(), "./testdata/linux")
+	runtime, err := compile(t.Context(), t.Logf, "./testdata/linux")
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, runtime.Close(t.Context())) }()
 	simulated := func(check string) (output string) {

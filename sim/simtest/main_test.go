@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"log"
 	"strconv"
 	"sync"
 	"testing"
@@ -14,7 +15,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var compilePrograms = sync.OnceValues(func() (*engine.Runtime, error) { return compile(context.Background(), "./testdata/programs") })
+var compilePrograms = sync.OnceValues(func() (*engine.Runtime, error) {
+	return compile(context.Background(), log.Printf, "./testdata/programs")
+})
 
 // simulate returns a simulator for testdata/programs in the given mode.
 func simulate(t *testing.T, mode string, s System) *simulator {

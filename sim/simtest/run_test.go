@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -72,7 +73,7 @@ func TestShrinkingLeavesTheCause(t *testing.T) {
 	assert.Regexp(t, `^seed \d+: history: counter is not linearizable; the last operations that took effect:
 ( +[\d.]+s to [\d.]+s c\d add → "\d+"\n)+ +[\d.]+s to [\d.]+s c\d add → "\d", but the model returns "\d+".*
 
-the remaining faults, and the last output \(a fault may matter only for its timing\):
+(goroutines were preempted heavily on \[s1\]\n)?the remaining faults, and the last output \(a fault may matter only for its timing\):
 ( +[\d.]+s c\d .*\n)* +[\d.]+s fault (kill|power cut) \[s1\]
 ( +[\d.]+s c\d .*\n)* +[\d.]+s fault end of (kill|power cut) \[s1\]
 ( +[\d.]+s c\d .*\n)+
@@ -117,6 +118,7 @@ func TestMistakesAreReported(t *testing.T) {
 			`in the whole run, the clients printed 0 call, 0 ok, 0 fail and 0 other lines; a client must start a line with "call OBJECT INPUT"`},
 		{mode: "print", system: System{Env: []string{"TEXT=OK"}}, want: "other lines; a client must start"},
 		{mode: "one lock", system: System{Invariant: func([]Line) error { panic("oops") }}, want: "the invariant panicked: oops"},
+		{mode: "one lock", system: System{Invariant: func([]Line) error { runtime.Goexit(); return nil }}, want: "called t.Fatal or require"},
 		{mode: "wrong port", want: "no operation ever succeeded"},
 		{mode: "usage", want: "unknown flag"},
 		{mode: "print", system: System{Env: []string{"TEXT=ok 1"}}, want: `printed "ok 1" without a call`},
@@ -211,8 +213,13 @@ func TestCommandRepeatsTheSettings(t *testing.T) {
 	t.Setenv("IN_FLAG", "stale-read")
 	t.Setenv("SWITCH", "y")
 	t.Setenv("UNRELATED", "1")
-	s := System{Env: []string{"INHERITED=it's", "CONSTANT=1", "EMPTY="}, Args: []string{"-bug=stale-read", "-switch", "y"}}
-	command := s.command("TestA/b(c)", runID{seed: 7, faults: 5})
-	assert.Contains(t, command, `INHERITED='it'\''s' IN_FLAG=stale-read SWITCH=y SIMTEST=7/101 go test -run '^TestA$/^b\(c\)$' `)
+	t.Setenv("VERSION", "v1.2.3")
+	s, err := newSimulator(System{
+		Server: "example.com/server@v1.2.3", Servers: 1, Env: []string{"INHERITED=it's", "CONSTANT=1", "EMPTY="},
+		Args: []string{"-bug=stale-read"}, HostArgs: func(string) []string { return []string{"-switch", "y"} },
+	})
+	require.NoError(t, err)
+	command := s.command("TestA/b(c)", "7/101")
+	assert.Contains(t, command, `INHERITED='it'\''s' IN_FLAG=stale-read SWITCH=y VERSION=v1.2.3 SIMTEST=7/101 go test -v -run '^TestA$/^b\(c\)$' `)
 	assert.Contains(t, command, " holdfast/sim/simtest")
 }

@@ -13,8 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The scripts run go test in a module of their own, as a user does. $REPO is the root of this repository.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "testdata/scripts") }
+
+// runScripts runs scripts that call go test in a module of their own, as a user does. $REPO is the root of this repository.
+func runScripts(t *testing.T, dir string) {
 	repo, err := filepath.Abs("../..")
 	require.NoError(t, err)
 	mod, err := os.ReadFile("../../go.mod")
@@ -25,7 +27,7 @@ func TestScripts(t *testing.T) {
 	own := strings.Replace(string(mod), "module holdfast", "module example.com/user", 1) +
 		"require holdfast v0.0.0\nreplace holdfast => " + repo + "\n"
 
-	testscript.Run(t, testscript.Params{Dir: "testdata/scripts", Cmds: map[string]func(*testscript.TestScript, bool, []string){
+	testscript.Run(t, testscript.Params{Dir: dir, Cmds: map[string]func(*testscript.TestScript, bool, []string){
 		// The go command needs the real environment. If Params.Setup added it, go test -v would print it.
 		"enter-module": func(ts *testscript.TestScript, _ bool, args []string) {
 			for _, variable := range append(os.Environ(), "REPO="+repo, "TMPDIR="+ts.Getenv("TMPDIR"), "SIMTEST=") {
@@ -49,7 +51,7 @@ func TestExampleLosesEarlyAcknowledgments(t *testing.T) {
 	system.setDefaults()
 	s, err := newSimulator(system)
 	require.NoError(t, err)
-	s.runtime, err = compile(t.Context(), s.Server, s.Client)
+	s.runtime, err = compile(t.Context(), t.Logf, s.Server, s.Client)
 	require.NoError(t, err)
 	f := search(t, s)
 	require.NotNil(t, f)

@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"runtime"
@@ -10,6 +11,8 @@ import (
 
 // lookahead is the number of outcomes per worker that can wait for an earlier run, which may be much slower.
 const lookahead = 4
+
+var errGoexit = errors.New("the invariant called t.Fatal or require; return an error instead")
 
 // runAll simulates runs on all CPUs, and returns their outcomes in order. When the caller stops, so do the later runs.
 func (s *simulator) runAll(ctx context.Context, ids iter.Seq[runID]) iter.Seq[outcome] {
@@ -33,8 +36,12 @@ func (s *simulator) runAll(ctx context.Context, ids iter.Seq[runID]) iter.Seq[ou
 					return
 				}
 				wg.Go(func() {
-					result <- s.run(ctx, id, unwanted)
-					<-workers
+					o := outcome{failure: &failure{id: id, kind: unchecked, err: errGoexit}}
+					defer func() {
+						result <- o
+						<-workers
+					}()
+					o = s.run(ctx, id, unwanted)
 				})
 			}
 		})
@@ -80,19 +87,22 @@ func (s *simulator) checkProgressDuringFaults(ctx context.Context, t totals) *fa
 	if 2*len(t.idle) <= t.seeds {
 		return nil
 	}
-	id := t.idle[0]
-	control := s.run(ctx, runID{seed: id.seed}, nil)
-	advice := "the system recovers too slowly; shorten the clients' timeouts and retry delays, or increase System.Duration"
+	calm := *s
+	calm.calm = true
+	shown := calm.run(ctx, runID{seed: t.idle[0].seed}, nil)
+	var advice string
 	switch {
-	case control.failure != nil:
-		return control.failure
-	case control.duringFaults == 0:
-		id = control.id
+	case shown.failure != nil && shown.failure.kind == stopped:
+		return shown.failure
+	case shown.duringFaults == 0:
 		advice = fmt.Sprintf("even without faults, nothing succeeds in the first %v; look in the log for what the clients or the "+
 			"servers wait for, or increase System.Duration", s.Duration)
 	case t.seeds == 1:
 		return nil
+	default:
+		shown = s.run(ctx, t.idle[0], nil)
+		advice = "the system recovers too slowly; shorten the clients' timeouts and retry delays, or increase System.Duration"
 	}
-	return &failure{id: id, kind: idle, log: s.run(ctx, id, nil).log, err: fmt.Errorf(
-		"in %d of %d seeds, no operation succeeded between the first fault and the end of the last; %s", len(t.idle), t.seeds, advice)}
+	return &failure{id: shown.id, kind: idle, log: shown.log, err: fmt.Errorf(
+		"in %d of %d seeds, no operation succeeded between the end of the first fault and the end of the last; %s", len(t.idle), t.seeds, advice)}
 }

@@ -16,9 +16,10 @@ func (s *simulator) shrink(ctx context.Context, f *failure) *failure {
 	if f.kind == unchecked || f.kind == stopped {
 		return f
 	}
+	stuck := false
 	try := func(faults, timings uint64) {
 		var ids []runID
-		for i := uint64(0); i < timings && faults != f.id.faults && ctx.Err() == nil && !s.runtime.Lost(); i++ {
+		for i := uint64(0); i < timings && faults != f.id.faults && ctx.Err() == nil && !stuck; i++ {
 			ids = append(ids, runID{seed: f.id.seed, faults: faults, timing: f.id.timing ^ i})
 		}
 		for o := range s.runAll(ctx, slices.Values(ids)) {
@@ -28,6 +29,7 @@ func (s *simulator) shrink(ctx context.Context, f *failure) *failure {
 				return
 			case next != nil && next.kind == stopped && s.runtime.Lost():
 				f.err = fmt.Errorf("%w\nwhile removing faults, SIMTEST=%v stopped: %w", f.err, next.id, next.err)
+				stuck = true
 				return
 			}
 		}
@@ -56,7 +58,7 @@ func (f *failure) begunFaults() uint64 {
 
 // diskHint returns a line for the report if a failure seems to need the strict disk, or an empty string.
 func (s *simulator) diskHint(ctx context.Context, f *failure) string {
-	if !f.strictLoss || f.kind == stopped || f.kind == idle || s.runtime.Lost() {
+	if !f.strictLoss || f.kind == stopped || f.kind == idle {
 		return ""
 	}
 	lenient := *s

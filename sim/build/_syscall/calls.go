@@ -3,19 +3,18 @@
 package syscall
 
 import (
-	errorspkg "errors"
 	"runtime"
 	"unsafe"
 )
 
 // The files of this directory add a part of Linux's API to package syscall. Programs get the same package in place of
-// golang.org/x/sys/unix. Whatever a function cannot do must be an error. A function that can do nothing is better left
-// out, because then a package falls back to its files for other platforms.
+// golang.org/x/sys/unix. Whatever a function cannot do must be an error.
 
 // Constants of Linux.
 const (
 	EWOULDBLOCK = EAGAIN
 	O_DSYNC     = O_SYNC
+	O_NONBLOCK  = 0o4000 // has no effect on a file
 
 	FALLOC_FL_KEEP_SIZE = 1
 
@@ -25,16 +24,8 @@ const (
 
 	SYS_MADVISE, SYS_READAHEAD = 28, 187
 
-	// The simulated network never calls the Control functions in which programs use these.
 	SOL_SOCKET, SO_REUSEADDR, SO_KEEPALIVE, SO_REUSEPORT = 1, 2, 9, 15
 )
-
-// limitError is an error that Linux would not return.
-type limitError string
-
-func (e limitError) Error() string { return "not supported by the simulator: " + string(e) }
-
-func (e limitError) Is(target error) bool { return target == errorspkg.ErrUnsupported }
 
 // simSyscall implements Syscall and its variants.
 func simSyscall(trap, a1, a2, a3 uintptr) Errno {
@@ -47,6 +38,14 @@ func simSyscall(trap, a1, a2, a3 uintptr) Errno {
 	}
 	errno, _ := err.(Errno)
 	return errno
+}
+
+// simSetsockopt accepts the options that change nothing: a port is free when it is closed, and keep-alives are always on.
+func simSetsockopt(level, option int) error {
+	if level == SOL_SOCKET && (option == SO_REUSEADDR || option == SO_KEEPALIVE) {
+		return nil
+	}
+	return limitError("socket options other than SO_REUSEADDR and SO_KEEPALIVE")
 }
 
 //go:wasmimport sim sync_micros
@@ -118,9 +117,3 @@ func Major(dev uint64) uint32 { return uint32(dev >> 8) }
 
 // Minor returns the minor number of a device.
 func Minor(dev uint64) uint32 { return uint32(dev & 0xff) }
-
-// UnixRights panics. Its result could only be sent over a Unix socket, and opening one fails.
-func UnixRights(...int) []byte { panic(limitError("Unix sockets")) }
-
-// Exec fails.
-func Exec(string, []string, []string) error { return limitError("exec") }

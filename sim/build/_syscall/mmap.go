@@ -30,6 +30,7 @@ type mapping struct {
 	inode       uint64
 	offset, end int64  // in the file
 	memory      []byte // outside the heap, so that it does not delay garbage collection; zero after its length
+	discardable bool   // the memory is private and anonymous
 	next        *mapping
 }
 
@@ -48,6 +49,7 @@ func Mmap(fd int, offset int64, length, prot, flags int) ([]byte, error) {
 			return nil, err
 		}
 		m.memory = m.memory[:pages]
+		m.discardable = flags&MAP_SHARED == 0
 		m.next, mappings = mappings, m
 		return m.memory[:length:length], nil
 	}
@@ -142,14 +144,14 @@ func fileChanged(fd int, b []byte, offset int64) {
 	}
 }
 
-// Madvise ignores advice, except that MADV_DONTNEED zeroes anonymous memory.
+// Madvise ignores advice, except that MADV_DONTNEED zeroes private anonymous memory.
 func Madvise(b []byte, advice int) error {
-	if advice < MADV_NORMAL || advice > MADV_DONTNEED {
+	start := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
+	if advice < MADV_NORMAL || advice > MADV_DONTNEED || start%pageBytes != 0 {
 		return EINVAL
 	}
-	start := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
 	for m := mappings; m != nil && advice == MADV_DONTNEED; m = m.next {
-		if from := start - uintptr(unsafe.Pointer(unsafe.SliceData(m.memory))); m.inode == 0 && from < uintptr(len(m.memory)) {
+		if from := start - uintptr(unsafe.Pointer(unsafe.SliceData(m.memory))); m.discardable && from < uintptr(len(m.memory)) {
 			clear(m.memory[from:min((int(from)+len(b)+pageBytes-1)&^(pageBytes-1), len(m.memory))])
 		}
 	}

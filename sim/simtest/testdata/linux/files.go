@@ -99,12 +99,13 @@ func largeMappings() {
 }
 
 func anonymousMappings() {
-	for range 2 {
-		data := must(unix.Mmap(-1, 0, 8192, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON))
+	for flag, kept := range map[int]byte{unix.MAP_PRIVATE: 0, unix.MAP_SHARED: 1} {
+		data := must(unix.Mmap(-1, 0, 8192, unix.PROT_READ|unix.PROT_WRITE, flag|unix.MAP_ANON))
 		equal(data[0], 0)
 		data[0], data[4096] = 1, 1
+		fails(unix.Madvise(data[1:], unix.MADV_DONTNEED), unix.EINVAL)
 		fails(unix.Madvise(data[4096:], unix.MADV_DONTNEED), nil)
-		equal([2]byte{data[0], data[4096]}, [2]byte{1, 0})
+		equal([2]byte{data[0], data[4096]}, [2]byte{1, kept})
 		fails(unix.Munmap(data), nil)
 	}
 }
@@ -128,7 +129,7 @@ func limits() {
 	equal(err.Error(), "not supported by the simulator: mmap of a file with any protection but PROT_READ")
 	_, err = unix.Mmap(-1, 0, 3<<29, unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANON)
 	fails(err, errors.ErrUnsupported)
-	equal(exec.Command("/bin/true").Run() != nil, true)
+	equal(exec.Command("true").Run().Error(), "not supported by the simulator: subprocesses")
 }
 
 // growth exceeds a limit that a write cannot report.
