@@ -20,8 +20,13 @@ func TestOnlyOldestCandidateIsConfirmed(t *testing.T) {
 			require.NoError(t, err)
 			return result
 		}
-		older := node.Candidate{Key: "lock/b", Create: do(&mvcc.Put{Key: "lock/b", Value: "proclaimed"}).Revision}
-		newer := node.Candidate{Key: "lock/a", Create: do(&mvcc.Put{Key: "lock/a"}).Revision}
+		nominate := func(key, value string) node.Candidate {
+			lease, _, err := v3.Grant(t.Context(), 0, 60)
+			require.NoError(t, err)
+			return node.Candidate{Key: key, Lease: lease.ID, Create: do(&mvcc.Put{Key: key, Value: value, Lease: lease.ID}).Revision}
+		}
+		older := nominate("lock/b", "proclaimed")
+		newer := nominate("lock/a", "")
 		confirmed := func(c node.Candidate) bool {
 			return do(node.Confirmation(c, mvcc.Span{Key: "lock/", End: "lock0"})).Succeeded
 		}
@@ -29,6 +34,7 @@ func TestOnlyOldestCandidateIsConfirmed(t *testing.T) {
 		assert.True(t, confirmed(older))
 		stored := do(&mvcc.Range{Span: mvcc.Span{Key: older.Key}})
 		assert.Equal(t, "proclaimed", stored.Page().KVs[0].Value)
+		assert.Equal(t, older.Lease, stored.Page().KVs[0].Lease)
 
 		do(&mvcc.Delete{Span: mvcc.Span{Key: older.Key}})
 		assert.False(t, confirmed(older))

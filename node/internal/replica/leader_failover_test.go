@@ -64,6 +64,7 @@ func TestVoterThatMissedPromotionElectsNewVoter(t *testing.T) {
 
 		c.stop(lagging)
 		require.NoError(t, leader.currentRaft().AddVoter(server.ID, server.Address, 0, 0).Error())
+		c.isolate(lead) // otherwise it hands over, and its successor skips the pre-vote
 		c.stop(lead)
 		c.start(lagging)
 		require.Equal(t, promoted, c.leader())
@@ -129,6 +130,7 @@ func TestVoterThatMissedAdditionElectsNewVoter(t *testing.T) {
 			c.stop(i)
 		}
 
+		c.isolate(lead) // otherwise it hands over, and its successor skips the pre-vote
 		c.stop(lead)
 		c.start(lagging)
 		c.put(added, "/k", "v")
