@@ -41,7 +41,7 @@ type Delivery struct {
 	// Behavior is the client's deliberate misbehavior during the operation, if any.
 	Behavior Behavior `json:"behavior,omitempty"`
 	// GaveUp reports whether the client abandoned the operation before receiving a response, because of a timeout, its
-	// Behavior, a pause that exceeded the member's limit, or a failure to send the rest of a Pipeline.
+	// Behavior, a pause that exceeded the member's limit, or a delay or failure in sending the rest of a Pipeline.
 	GaveUp bool `json:"gave_up,omitempty"`
 	// KeptConn reports whether a reused connection was closed without any response. The member may have closed it as
 	// idle before the request arrived.

@@ -201,7 +201,9 @@ func (c *Client) exchange(l *clientConn, ops []jepsen.Operation) (again bool) {
 	if again = err == nil; !again {
 		err = fmt.Errorf("send request: %w", err)
 	}
-	sending := !again && k != jepsen.NeverReads
+	// Data that arrives after the member has closed the connection causes a reset, which discards the unread responses to
+	// earlier requests. The write that causes the reset still succeeds.
+	sentLate := k == jepsen.SendsInPieces || !again && k != jepsen.NeverReads
 	for i := range ops {
 		o := &ops[i]
 		switch {
@@ -215,7 +217,7 @@ func (c *Client) exchange(l *clientConn, ops []jepsen.Operation) (again bool) {
 		if err != nil {
 			o.Error, o.Outcome = err.Error(), unconfirmed(o, err)
 			o.GaveUp = l.expired || l.stalled || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) ||
-				errors.Is(err, errPipelineAborted) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
+				errors.Is(err, errPipelineAborted) || errors.Is(err, errHungUp) || l.hungUp || sentLate && i < len(ops)-1
 			o.KeptConn = l.used && !l.gotResponse && !o.GaveUp
 		}
 		if (k == jepsen.TruncatesRequest || k == jepsen.DelaysLastByte) && sent < c.ends[i] || errors.Is(err, errNotExecuted) {

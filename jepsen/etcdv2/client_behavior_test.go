@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -127,6 +128,32 @@ func TestMisbehavingClientRecordsCorrectWriteOutcome(t *testing.T) {
 				})
 			}
 			assert.Len(t, seen, len(c.want))
+		})
+	}
+}
+
+// resetConn accepts all writes, and has lost its responses to a reset.
+type resetConn struct{ net.Conn }
+
+func (resetConn) Write(p []byte) (int, error) { return len(p), nil }
+func (resetConn) Read([]byte) (int, error)    { return 0, syscall.ECONNRESET }
+
+// A member that shuts down responds to the first request, and closes the connection while the client is still sending.
+func TestSlowPipelineDoesNotBlameMemberForReset(t *testing.T) {
+	for behavior, gaveUp := range map[jepsen.Behavior]bool{"": false, jepsen.SendsInPieces: true} {
+		synctest.Test(t, func(t *testing.T) {
+			cl := newMisbehavior(t, &testServer{}, 1)
+			dial := cl.Dial
+			cl.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				conn, err := dial(ctx, addr)
+				return resetConn{conn}, err
+			}
+			write := jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "v", Delivery: jepsen.Delivery{Behavior: behavior}}
+			ops := []jepsen.Operation{write, write}
+			cl.Pipeline(t.Context(), ops)
+			assert.Equal(t, jepsen.Unknown, ops[0].Outcome)
+			assert.Equal(t, gaveUp, ops[0].GaveUp, behavior)
+			assert.False(t, ops[1].GaveUp, "nothing was sent after the last request")
 		})
 	}
 }
