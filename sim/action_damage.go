@@ -151,13 +151,11 @@ func (m *machine) rot(chance disk.Chance) bool {
 
 // rotTail flips bits at one location in the newest log segment. It reports whether it corrupted anything.
 func (m *machine) rotTail(chance disk.Chance) bool {
-	last := ""
-	for _, path := range m.Disk.Files(m.memberDir() + "/log") { // sorted by name
-		if isSegment(path) {
-			last = path
-		}
+	segments := m.segments()
+	if len(segments) == 0 {
+		return false
 	}
-	r, ok := m.Disk.Rot(chance, last)
+	r, ok := m.Disk.Rot(chance, segments[len(segments)-1])
 	if ok {
 		m.w.log(m.Name, "rot", r.String())
 	}

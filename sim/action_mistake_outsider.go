@@ -151,7 +151,7 @@ func (g *mistakes) swappedDisk(x *machine, flags *note.NodeFlags) (string, []att
 	owner := g.s.find(g.f.Target.Peer, g.hasPublished, g.f.target, g.s.w.leader)
 	m := g.f.target
 	searched := 2 * int64(g.s.w.plan.Knobs.SnapshotBytes) // a member does not search a longer log for its peers
-	if owner == nil || m.renamed || owner.Disk.Used() > searched {
+	if owner == nil || !owner.hasIntactDisk() || m.renamed || owner.Disk.Used() > searched {
 		return g.unlistedMember(x, flags)
 	}
 	x.Disk = owner.Disk.Copy()

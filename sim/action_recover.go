@@ -18,7 +18,7 @@ func recoverCopy(n *nemesis, f *injection) (string, func()) {
 	w := n.s.w
 	m := f.target
 	d := n.s.drill
-	if !n.s.canDrill() || n.s.recovered || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() {
+	if !n.s.canDrill() || n.s.recovered || m.Incarnation == 0 || !m.hasIntactDisk() || m.isForeign() {
 		return "", nil
 	}
 	applied := uint64(0)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"path"
 	"slices"
 	"strings"
@@ -74,19 +75,35 @@ const (
 	recordHeaderBytes = 88
 )
 
-// segmentEntries returns the entries, starting at index from, that have a complete record in the contents of a segment.
-func segmentEntries(b []byte, from uint64) (entries []logEntry) {
-	for {
-		size, n := binary.Uvarint(b)
-		if size < recordHeaderBytes || size > uint64(len(b)-n) {
-			return entries
+// records yields the offset of each complete record in the contents of a segment, and the record without its length.
+func records(segment []byte) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for at := 0; ; {
+			size, n := binary.Uvarint(segment[at:])
+			if size < recordHeaderBytes || size > uint64(len(segment)-at-n) || !yield(at, segment[at+n:][:size]) {
+				return
+			}
+			at += n + int(size)
 		}
-		record := b[n:]
+	}
+}
+
+// recordStarts returns the offsets of the complete records in the contents of a segment.
+func recordStarts(segment []byte) (offsets []int) {
+	for at := range records(segment) {
+		offsets = append(offsets, at)
+	}
+	return offsets
+}
+
+// segmentEntries returns the entries, starting at index from, that have a complete record in the contents of a segment.
+func segmentEntries(segment []byte, from uint64) (entries []logEntry) {
+	for _, record := range records(segment) {
 		if index := binary.LittleEndian.Uint64(record[recordIndexOffset:]); index >= from {
 			entries = append(entries, logEntry{index: index, term: binary.LittleEndian.Uint64(record[recordTermOffset:])})
 		}
-		b = record[size:]
 	}
+	return entries
 }
 
 // checkOpenedLog is called when Raft starts. It checks that the log has no unsynced entries from an earlier process, because

@@ -23,9 +23,11 @@ func excuseOf(errs ...error) (e excuse) {
 var (
 	// diskFaultErrors has the guest's texts for EIO and ENOSPC.
 	diskFaultErrors = excuse{"I/O error", "No space left on device"}
+	// damageErrors keep a member with damaged files from starting.
+	damageErrors = excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost)
 	// destroyedErrors is keyed by faultState.destroyed.
 	destroyedErrors = map[string]excuse{
-		corrupted: excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost),
+		corrupted: damageErrors,
 		wiped:     slices.Concat(unexpectedMemberErrors, excuse{"member/id: " + node.ErrDamaged.Error()}),
 	}
 	// unexpectedMemberErrors keep a static member with an empty disk from starting, if it has run before or is not listed.

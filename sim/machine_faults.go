@@ -24,6 +24,7 @@ type faultState struct {
 	// destroyed, if not empty, describes how the disk was destroyed. The member is then allowed to fail at startup and
 	// to stay down in phase two.
 	destroyed  string
+	damage     *fileDamage // nil unless the member has yet to start with a damaged file
 	poweredOff bool
 	// stopRequested is when a graceful shutdown was requested, or 0. It allows the process to exit with status 0.
 	stopRequested int64
@@ -40,6 +41,7 @@ func (m *machine) heal() {
 		exitReason:    c.exitReason,
 		mayExitUntil:  c.mayExitUntil,
 		destroyed:     c.destroyed,
+		damage:        c.damage,
 		poweredOff:    c.poweredOff,
 		stopRequested: c.stopRequested,
 		downUntil:     c.downUntil,

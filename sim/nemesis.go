@@ -81,6 +81,7 @@ func actionOf(name fault.Action) action {
 		fault.HungDisk:         ifRunning(hungDisk),
 		fault.DiskError:        diskError,
 		fault.FullDisk:         fullDisk,
+		fault.DamageFile:       ifRunning(damageFile),
 		fault.DamageDisk:       ifRunning(damageDisk),
 		fault.ClockRate:        clockRate,
 		fault.ClockStall:       clockStall,

@@ -59,5 +59,7 @@ func isOutside(m *machine) bool { return m.membership.outside }
 
 // running reports whether the machine has an intact disk and a process that is not about to be killed.
 func (m *machine) running() bool {
-	return m.proc != nil && !m.proc.KillPending() && m.cond.destroyed == ""
+	return m.proc != nil && !m.proc.KillPending() && m.hasIntactDisk()
 }
+
+func (m *machine) hasIntactDisk() bool { return m.cond.destroyed == "" && m.cond.damage == nil }

@@ -134,6 +134,7 @@ func (p *process) checkRole(r jepsen.Role) {
 	if !p.checked && !p.earlier && !w.toys {
 		p.checked = true
 		p.checkOpenedLog()
+		p.checkDamageIsHarmless(r.Term)
 	}
 	p.checkTermSynced(r.Term)
 	p.voteTerm = min(p.voteTerm, r.Term) // the process may have rejoined as a new member

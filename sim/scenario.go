@@ -261,8 +261,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	case m.Panicked(): // no fault excuses a panic, even if the process was killed while printing it
 		w.crash(m, e.Text)
 		return
-	case e.Killed, stopped && e.Exited && e.Code == 0:
-		if !e.Killed {
+	case m.restoreDamagedFile(e, output), e.Killed, stopped && e.Exited && e.Code == 0:
+		if e.Exited && e.Code == 0 {
 			w.counts.Stops++
 		}
 		w.At(max(w.Now()+1_000_000, m.cond.downUntil), func() { s.startIfDown(m) })

@@ -89,20 +89,27 @@ func (s *Session) openUnreadStream() {
 	if s.latest == 0 || c.rng == nil || !c.oneIn(unreadStreamOneIn) {
 		return
 	}
+	how := c.among(opensUnreadStream)
+	s.streamAll(how)
+	if how == jepsen.NeverReads && !s.SkipsNext() {
+		s.send([]jepsen.Operation{{Op: jepsen.Stream, Key: "/", WatchOptions: jepsen.WatchOptions{Recursive: true}}})
+	}
+}
+
+// streamAll reads a stream of all events for a client that misbehaves. Half of the streams begin with past events.
+func (s *Session) streamAll(how jepsen.Behavior) {
+	c := &s.misbehavior
 	o := jepsen.Operation{
 		Op:           jepsen.Stream,
 		Key:          "/",
 		WatchOptions: jepsen.WatchOptions{Recursive: true},
-		Delivery:     jepsen.Delivery{Behavior: c.among(opensUnreadStream)},
+		Delivery:     jepsen.Delivery{Behavior: how},
 	}
-	if c.oneIn(2) {
+	if s.latest > 0 && c.oneIn(2) {
 		o.WaitIndex = s.latest - min(c.rng.Uint64N(maxPastEvents), s.latest-1)
 	}
 	if !s.SkipsNext() {
 		s.send([]jepsen.Operation{o})
-	}
-	if o.Behavior == jepsen.NeverReads && !s.SkipsNext() {
-		s.send([]jepsen.Operation{{Op: jepsen.Stream, Key: "/", WatchOptions: jepsen.WatchOptions{Recursive: true}}})
 	}
 }
 

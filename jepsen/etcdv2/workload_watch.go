@@ -15,6 +15,9 @@ var mutationKinds = []weightedKind{
 
 var mutationPaths = []string{"/a", "/b", "/d/a", "/d/b", "/d/_x", "/d/e/a"}
 
+// pausedStreamOneIn is the inverse probability that a misbehaving watcher stops reading for a while.
+const pausedStreamOneIn = 3
+
 // workWatch watches the directories of this and other workloads. If there are several clients, the first generates
 // events for the others.
 func workWatch(s *Session) {
@@ -25,6 +28,10 @@ func workWatch(s *Session) {
 	for s.Next() {
 		if s.oneIn(burstOneIn) {
 			s.burst()
+			continue
+		}
+		if c := &s.misbehavior; c.rng != nil && c.oneIn(pausedStreamOneIn) {
+			s.streamAll(jepsen.Pauses)
 			continue
 		}
 		w := &watcher{Session: s}

@@ -3,6 +3,7 @@ package etcdv3
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"holdfast/jepsen/internal/swarm"
@@ -20,6 +21,7 @@ func (w *worker) scenarios() []action {
 		{name: "large revisions", area: keyArea, weight: 2, run: w.writeLargeRevisions},
 		{name: "overlapping writes", area: keyArea, weight: 3, run: w.sendOverlappingWrites},
 		{name: "wide transaction", area: keyArea, weight: 1, run: w.sendWideTxn},
+		{name: "shared session", area: leaseArea, weight: 3, run: w.shareSession},
 	}
 	if w.env.Permit != nil {
 		list = append(list, action{name: "revoked permission", area: keyArea, weight: 4, run: w.useRevokedPermission})
@@ -229,21 +231,22 @@ func (w *worker) trespass(key string, lease int64) Request {
 // maxCampaignTime is how long a contender may wait. It outlasts the short leases of its predecessors.
 const maxCampaignTime = 5 * time.Second
 
-// contend takes part in elections and observes them until ctx is done.
-func (w *worker) contend(ctx context.Context) {
+// contend takes part in elections and observes them until ctx is done. twin sometimes uses its leases concurrently.
+func (w *worker) contend(ctx context.Context, twin *worker) {
 	defer w.close()
+	defer twin.close()
 	for sleep(ctx, w.duration(retryPause)) {
 		w.logIn()
 		if w.oneIn(5) {
 			w.sendWithin(ctx, w.generate(Observe), w.duration(maxCampaignTime/2))
 		} else {
-			w.lead(ctx)
+			w.lead(ctx, twin)
 		}
 	}
 }
 
 // lead acquires a lock or wins an election. After a while it releases its key, or lets the lease expire.
-func (w *worker) lead(ctx context.Context) {
+func (w *worker) lead(ctx context.Context, twin *worker) {
 	campaign := w.generate(pick(w.client, Lock, Campaign))
 	campaign.Lease = w.send(Request{Kind: Grant, TTL: minTTL + w.rng.Int64N(3)}).Response.Lease
 	if campaign.Lease == 0 {
@@ -255,7 +258,12 @@ func (w *worker) lead(ctx context.Context) {
 	if campaign.Kind == Campaign {
 		campaign.Value = w.uniqueValue()
 	}
+	var concurrent sync.WaitGroup
+	if w.oneIn(2) {
+		concurrent.Go(func() { twin.shareCandidate(ctx, campaign) })
+	}
 	won := w.sendWithin(ctx, campaign, maxCampaignTime)
+	concurrent.Wait()
 	if won.Outcome != ok {
 		return
 	}
@@ -272,4 +280,76 @@ func (w *worker) lead(ctx context.Context) {
 	default:
 		w.send(Request{Kind: Resign, Span: key, Create: won.Response.Create})
 	}
+}
+
+// shareCandidate acts like another goroutine of the session that is sending a Lock or Campaign request. It repeats that
+// request, possibly on another member, or changes the candidate's value.
+func (w *worker) shareCandidate(ctx context.Context, campaign Request) {
+	w.logIn()
+	for range 1 + w.rng.IntN(3) {
+		if !sleep(ctx, pick(w.client, 0, w.duration(retryPause/4))) {
+			return
+		}
+		if w.oneIn(2) {
+			if campaign.Kind == Campaign {
+				campaign.Value = w.uniqueValue()
+			}
+			if w.sendWithin(ctx, campaign, pick(w.client, w.duration(retryPause), maxCampaignTime, maxCampaignTime)).Outcome != ok {
+				return
+			}
+		} else {
+			w.proclaimFor(campaign)
+		}
+	}
+}
+
+// proclaimFor changes the value of the candidate of a Lock or Campaign request, which may still be waiting.
+func (w *worker) proclaimFor(campaign Request) {
+	key := Span{Key: candidateKey(campaign.Election, campaign.Lease)}
+	if found := w.send(Request{Kind: Range, Span: key}).Response.KVs; len(found) > 0 {
+		w.send(Request{Kind: Proclaim, Span: key, Create: found[0].Create, Lease: campaign.Lease, Value: w.uniqueValue()})
+	}
+}
+
+// shareSession hands a lock or an election over to a session that sends concurrent requests with its lease. No other client
+// takes part, so unlike in contend, the handover is quick and usually succeeds despite the faults.
+func (w *worker) shareSession(ctx context.Context) {
+	kind := pick(w.client, Lock, Campaign, Campaign)
+	campaign := func(lease int64) Request {
+		r := Request{Kind: kind, Election: fmt.Sprint("e/p", w.process), Lease: lease}
+		if kind == Campaign {
+			r.Value = w.uniqueValue()
+		}
+		return r
+	}
+	var leases [2]int64
+	for i := range leases {
+		if leases[i] = w.send(Request{Kind: Grant, TTL: 2 * minTTL}).Response.Lease; leases[i] == 0 {
+			return
+		}
+	}
+	holder, shared := leases[0], leases[1]
+	if w.sendWithin(ctx, campaign(holder), w.env.Timeout).Outcome != ok {
+		return
+	}
+
+	var waiters sync.WaitGroup
+	for _, slot := range []int{firstWaiterSlot, secondWaiterSlot}[:1+w.rng.IntN(2)] {
+		if w.skip() {
+			continue
+		}
+		waiter := newWorker(w.env, slot)
+		waiter.endpoint = pick(w.client, w.env.Endpoints...)
+		r := campaign(shared)
+		waiters.Go(func() {
+			defer waiter.close()
+			waiter.sendWithin(ctx, r, retryPause+w.env.Timeout)
+		})
+	}
+	if sleep(ctx, w.duration(retryPause/4)) && !w.oneIn(3) {
+		w.proclaimFor(campaign(shared))
+	}
+	w.send(Request{Kind: Revoke, Lease: holder})
+	waiters.Wait()
+	w.send(Request{Kind: Revoke, Lease: shared})
 }

@@ -85,6 +85,11 @@ const (
 	secondUserSlot
 	electionSlot
 	leaderSlot
+	twinSlot
+	stallSlot
+	overtakerSlot
+	firstWaiterSlot
+	secondWaiterSlot
 )
 
 // moveOneIn is the inverse probability that a step switches members.
@@ -115,8 +120,11 @@ func Run(ctx context.Context, name string, env Env) {
 	if env.Index == 1 || name == WatchWorkload {
 		background.Go(func() { newWorker(&env, watchSlot).watch(ctx) })
 	}
+	if env.Index == 0 && name != RepairWorkload {
+		background.Go(func() { newWorker(&env, stallSlot).stallWatches(ctx, newWorker(&env, overtakerSlot)) })
+	}
 	if name == LockWorkload {
-		background.Go(func() { newWorker(&env, electionSlot).contend(ctx) })
+		background.Go(func() { newWorker(&env, electionSlot).contend(ctx, newWorker(&env, twinSlot)) })
 	}
 	if name == RepairWorkload && env.Index < holders {
 		locker := newWorker(&env, electionSlot)

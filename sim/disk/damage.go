@@ -113,6 +113,29 @@ func (f *file) flip(n int, by *randomSource) (first, bits int) {
 	return s*SectorBytes + slices.Min(flipped)/8, len(flipped)
 }
 
+// Replace durably replaces the contents of a file, and creates the file if it is missing. Like Wipe, it also syncs all
+// pending directory operations and invalidates open files. It returns false if path is a directory or has no parent.
+func (d *Disk) Replace(path string, contents []byte) bool {
+	above, name, errno := d.parent(path)
+	if errno != 0 {
+		return false
+	}
+	n := above.dir.get(name)
+	if n == nil {
+		n = d.newInode(0o600)
+		d.link(above, name, n)
+	}
+	if !n.mode.IsRegular() {
+		return false
+	}
+	d.keep(func(*nameOp) bool { return true })
+	d.settle()
+	d.life++
+	d.used += int64(len(contents) - len(n.file.data))
+	n.file.restart(slices.Clone(contents))
+	return true
+}
+
 // Wipe durably removes a file or directory tree; "" or "." erases the whole disk. It also syncs all pending directory
 // operations and invalidates open files. It returns false if the path does not exist.
 func (d *Disk) Wipe(path string) bool {

@@ -140,3 +140,22 @@ func TestWipeRemovesOnlyGivenTree(t *testing.T) {
 		write(t, d.Mount(quiet{}), "f", "usable again")
 	}
 }
+
+func TestReplacedFileSurvivesPowerCut(t *testing.T) {
+	for seed := range uint64(20) {
+		d, m := mounted()
+		require.Zero(t, m.Mkdir("data", 0o700))
+		write(t, m, "data/existing", "unsynced contents")
+		require.True(t, d.Replace("data/existing", []byte("short")))
+		require.True(t, d.Replace("data/missing", []byte("new")))
+		assert.False(t, d.Replace("data", nil))
+		assert.False(t, d.Replace("absent/file", nil))
+		assert.EqualValues(t, len("short")+len("new"), d.Used())
+
+		d.PowerCut(chance(seed))
+		for path, want := range map[string]string{"data/existing": "short", "data/missing": "new"} {
+			got, _ := d.ReadFile(path)
+			assert.Equal(t, want, string(got))
+		}
+	}
+}

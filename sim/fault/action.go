@@ -35,6 +35,7 @@ const (
 	HungDisk   Action = "hung-disk" // blocks fsync
 	DiskError  Action = "disk-error"
 	FullDisk   Action = "full-disk"
+	DamageFile Action = "damage-file" // damages one file at a time, and restores it if the member does not start
 	DamageDisk Action = "damage-disk" // permanently destroys a member's data
 )
 

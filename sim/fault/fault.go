@@ -31,6 +31,7 @@ type Parameters struct {
 	// Calls is the number of host calls that a process still makes before a Kill or PowerCut.
 	Calls int64 `json:"calls,omitempty"`
 	// Operations is the number of disk operations that succeed before a DiskError, or before Recover is interrupted.
+	// For DamageFile, it is the maximum number of starts with a damaged file.
 	Operations int64 `json:"operations,omitempty"`
 	// Delay is the latency that SlowLink and SlowProcess add, the latency that GradualSlowdown finally reaches, the
 	// longest leadership in ShortLeaderships, and the longest wait for the other cluster in Impostor and Procedure.

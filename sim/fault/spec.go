@@ -63,6 +63,7 @@ type Requirement string
 // Requirements of actions and events.
 const (
 	Spares       Requirement = "spare machines"
+	Static       Requirement = "a static cluster"
 	FixedMembers Requirement = "a static cluster without spare machines"
 	Formation    Requirement = "a formation"
 	HostNames    Requirement = "host names for the peers"
@@ -206,6 +207,14 @@ var specs = []Spec{
 		Longest:   7 * time.Second,
 		Exclusive: true,
 		Causes:    afterOutage,
+	},
+	{
+		Action:   DamageFile,
+		Class:    Disruption,
+		Shortest: 50 * time.Millisecond,
+		Longest:  time.Second,
+		Needs:    Static,
+		Causes:   afterOutage,
 	},
 	{
 		Action:    DamageDisk,

@@ -35,6 +35,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"capacities":           p.MinCapacityBytes > 0,
 		"quota":                p.Knobs.QuotaBytes > 0,
 		"automatic compaction": p.AutoCompaction(),
+		"small backlog":        p.Limit(V3BacklogBytes) > 0 && p.Limit(v3BlockEvents) > 0,
 		"reduced limits":       len(p.Limits) > 5,
 		"frequent snapshots":   p.Knobs.SnapshotEntries <= minCostlySnapshotEntries,
 		"small segments":       p.Knobs.SegmentBytes < wal.DefaultSegmentBytes,
@@ -97,6 +98,11 @@ var rarePairs = []struct {
 		features: []string{"damage-disk", "impostor"},
 		with:     slices.Concat(formationFeatures, membershipFeatures),
 		reason:   "they need a known quorum; change-members and procedure have variants for lost disks and other clusters",
+	},
+	{
+		features: []string{"damage-file"},
+		with:     formationFeatures,
+		reason:   "a node that was formed by gossip may start without opening its log",
 	},
 	{
 		features: []string{"slowdown"},

@@ -37,6 +37,7 @@ func Draw(o Options) Plan {
 	p.drawLog(s)
 	p.drawLimits(s)
 	p.drawStore(s)
+	p.drawSmallBacklogs(s)
 	p.drawBackup(&o)
 	if o.Faults == nil && !o.idle() {
 		p.drawSlowdown(s, kind.slowdownPercent)
@@ -77,7 +78,7 @@ func (p *Plan) drawCluster(s seed, o *Options) {
 	if o.MixedVersions {
 		return
 	}
-	mayForm := o.Nodes == 0 && !o.requires(fault.Spares) && !o.requires(fault.FixedMembers)
+	mayForm := o.Nodes == 0 && !o.requires(fault.Spares) && !o.requires(fault.Static) && !o.requires(fault.FixedMembers)
 	forms := o.Formation != "" || o.requires(fault.Formation) || mayForm && s.enables("formation", o.kind().formationPercent)
 	if forms && !o.idle() {
 		p.drawFormation(s, o.Formation)
@@ -189,16 +190,20 @@ func (p *Plan) drawClients(s seed, kind runKind) {
 	if s.enables("bursts", 25) {
 		p.RoundNanos = int64(logUniform(s.stream("burst interval"), 40*time.Millisecond, 320*time.Millisecond))
 	}
-	// Slow readers then block the member. The window still fits an event with two large values, or streams would fall
-	// behind.
 	if s.enables("small receive window", 35) {
-		p.ClientWindow = 2*p.BulkBytes + uniform[int64](s.stream("receive window"), 400, 4<<10)
+		p.drawClientWindow(s)
 	}
 	p.Restores = s.enables("restores", 33)
 	if p.Restores {
 		p.RestoreBoost = uniform(s.stream("restore rate"), 1, 3)
 	}
 	p.Backups = s.enables("backups", 25)
+}
+
+// drawClientWindow chooses a small receive window, with which slow readers block the member. It still fits an event with two
+// large values, or streams would fall behind.
+func (p *Plan) drawClientWindow(s seed) {
+	p.ClientWindow = 2*p.BulkBytes + uniform[int64](s.stream("receive window"), 400, 4<<10)
 }
 
 var replicaDefaults = node.DefaultReplicaConfig()

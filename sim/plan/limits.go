@@ -25,6 +25,7 @@ const (
 	v3DefaultRetention = "kernel.DefaultRetention"
 	v3BlockEvents      = "kernel/mvcc.maxBlockEvents"
 	v3BlockBytes       = "kernel/mvcc.maxBlockBytes"
+	v2BacklogBytes     = "node/internal/watch.maxBacklogBytes"
 	basePause          = "node/backup/schedule.basePause"
 	maxRetryPause      = "node/backup/schedule.maxRetryPause"
 )
@@ -41,6 +42,21 @@ func (p *Plan) drawLimits(s seed) {
 	// A simulated store is too small to fill a default chunk.
 	if p.provides(fault.Restores) && s.enables("restores in several entries", 70) {
 		p.setLimit(chunkBytes, uniform[int64](s.stream(chunkBytes), 256, 2<<10))
+	}
+}
+
+// drawSmallBacklogs makes slow watchers fall out of the history and overflow the backlogs. That takes several small limits
+// together, which independent choices rarely produce. Runs with the default limits keep them, because they are measured.
+func (p *Plan) drawSmallBacklogs(s seed) {
+	if !p.HasSmallLimits() || !s.enables("small backlogs", 60) {
+		return
+	}
+	p.reduceLimit(s, V3BacklogBytes)
+	p.reduceLimit(s, v3BlockEvents) // a compaction releases only whole blocks
+	if slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == "watch" }) {
+		p.reduceLimit(s, v2BacklogBytes)
+		p.Knobs.HistoryEvents = min(p.Knobs.HistoryEvents, uniform(s.stream("small backlogs"), 8, 16))
+		p.drawClientWindow(s)
 	}
 }
 

@@ -130,6 +130,8 @@ func (p *Plan) provides(needs fault.Requirement) bool {
 	switch needs {
 	case fault.Spares:
 		return p.Spares > 0
+	case fault.Static:
+		return !p.Forms()
 	case fault.FixedMembers:
 		return p.Spares == 0 && !p.Forms()
 	case fault.Formation:

@@ -147,6 +147,9 @@ func drawActionNames(s seed, p *Plan) []string {
 		case spec.Action == fault.TransferLeader:
 			// A transfer is quick, and a member that leads again exposes the state that it has kept from its earlier term.
 			names = append(names, slices.Repeat([]string{name}, oneOf(s.stream("action "+name), 2, 5))...)
+		case spec.Action == fault.DamageFile:
+			// It has many combinations of files, positions and kinds of damage.
+			names = append(names, slices.Repeat([]string{name}, oneOf(s.stream("action "+name), 3, 6))...)
 		case spec.ByOperator():
 			names = append(names, name)
 		default:
@@ -457,6 +460,8 @@ func drawParameters(r *rand.Rand, f *fault.Fault, event fault.EventSpec) fault.P
 			return fault.Parameters{Operations: uniform(r, 0, min(cmp.Or(event.Calls, 60), 100))}
 		}
 		return fault.Parameters{Operations: logUniform[int64](r, 0, 3)}
+	case fault.DamageFile:
+		return fault.Parameters{Operations: uniform[int64](r, 2, 10)}
 	case fault.FullDisk:
 		return fault.Parameters{FreeBytes: logUniform[int64](r, 16, 16<<10)}
 	case fault.SlowDisk:

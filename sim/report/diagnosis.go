@@ -177,7 +177,7 @@ func distanceFactor(action fault.Action, kind anomaly.Kind) int64 {
 		return 64
 	case fault.ClockStep:
 		typical = []anomaly.Kind{anomaly.ClockJump, anomaly.PrematureExpiry, anomaly.LateExpiry, anomaly.WrongTimestamp}
-	case fault.DiskError, fault.DamageDisk, fault.PowerCut:
+	case fault.DiskError, fault.DamageFile, fault.DamageDisk, fault.PowerCut:
 		typical = []anomaly.Kind{anomaly.DurabilityViolation, anomaly.LostWrite, anomaly.LostVote, anomaly.LostBackup}
 	}
 	if slices.Contains(typical, kind) {
