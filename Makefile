@@ -13,7 +13,7 @@ BUILD = GOGC=400 $(GO) build -buildvcs=auto -o bin/
 .DEFAULT_GOAL := help
 # Each target uses all CPUs, and tests with real timeouts must not compete with a build.
 .NOTPARALLEL:
-.PHONY: help run cluster sim demo build simulator guest faults console dist clean
+.PHONY: help run cluster sim demo etcd-bug build simulator guest faults console dist clean
 .PHONY: test check nightly lint vulncheck race integration fuzz golden
 
 help:
@@ -36,6 +36,11 @@ sim: guest ## simulate clusters under faults, and check their histories (about 2
 
 demo: simulator ## watch the simulator find, shrink and explain a real Raft bug (about 5 minutes)
 	@bin/holdfast-sim demo
+
+# The test must fail, and for the right reason.
+etcd-bug: ## watch simtest find the data corruption of unmodified etcd 3.5.2 (about 5 minutes the first time)
+	$(GO) -C docs/examples/etcd test -v -count=1 -timeout 1h 2>&1 | \
+	  awk '{ print; fflush() } /seed [0-9]+: (invariant|history): / { found = 1 } END { exit !found }'
 
 ##@ Build
 
@@ -130,13 +135,14 @@ integration: ## test the simulator, and then real processes (see docs/internals/
 # The tag "faults" and the module jepsen/external have little code, but need much compilation.
 nightly: TAGS = gate,nightly
 nightly: EXAMPLE_SEEDS = 1-100
-nightly: test race integration guest ## run make check and the tests that need etcd 3.4, rclone or more time (about 35 minutes)
+nightly: test race integration guest ## run make check and the tests that need etcd 3.4, rclone or more time (about 75 minutes)
 	$(MAKE) lint TAGS=gate,faults
 	$(GO) -C jepsen/external vet -tags $(TAGS) ./...
 	staticcheck=$$($(GO) tool -modfile=.ci/tools/go.mod -n staticcheck) && cd jepsen/external && $$staticcheck -tags $(TAGS) ./...
 	$(RACE) ./kernel/... ./jepsen ./jepsen/etcdv2
 	$(RACE) -parallel 4 ./cmd/holdfast
 	bin/holdfast-sim sweep --preset quick --seeds 72
+	$(GO) test -tags gate,programs -timeout 2h $(TESTFLAGS) -run TestRealPrograms ./sim/simtest
 	.ci/reproducible
 
 FUZZTIME ?= 10s

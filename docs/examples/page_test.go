@@ -16,7 +16,7 @@ func TestPageQuotesTestedCode(t *testing.T) {
 		return string(content)
 	}
 	for page, sources := range map[string]string{
-		"engine.md": read("register/register_test.go") + read("register/client/main.go") + read("../../sim/simtest/testdata/scripts/divergence.txtar"),
+		"engine.md": read("register/register_test.go") + read("etcd/etcd_test.go") + read("../../sim/simtest/testdata/scripts/divergence.txtar"),
 		"go.md":     read("../../jepsen/external/embedding/embedding_test.go"),
 	} {
 		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read("../guides/"+page), -1)
