@@ -79,8 +79,8 @@ func (m *machine) damageNextFile() {
 	}
 }
 
-// chooseFilesToDamage returns one file, or both copies of the term and vote. A start ends the fault, so only the last attempt
-// chooses among the files that the member may not need.
+// chooseFilesToDamage returns one file, or both copies of the term and vote. A start ends the fault, so the attempts before
+// the last prefer files that the member needs.
 func (m *machine) chooseFilesToDamage(rng *rand.Rand, isLast bool) []string {
 	in := func(dir string) []string { return m.Disk.Files(m.memberDir() + "/" + dir) }
 	files := m.segments()

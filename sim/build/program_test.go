@@ -36,9 +36,13 @@ func TestProgramUsesFirstPlatformThatCompiles(t *testing.T) {
 			"other.go":   other,
 			"a_linux.go": "package dep\n\nimport \"syscall\"\n\nconst Name, _ = \"<linux>\", syscall.LOCK_EX\n",
 		}},
-		"a local file for the simulator": {want: "<wasip1>", files: map[string]string{
+		"a local file for the simulator": {want: "<wasip1>", fallbacks: "example.com/dep (it has files for wasip1)", files: map[string]string{
 			"a_linux.go":  "package dep\n\nconst Name = \"<linux>\"\n",
 			"a_wasip1.go": "package dep\n\nconst Name = \"<wasip1>\"\n",
+		}},
+		"a stub for all of WebAssembly": {want: "<unix>", files: map[string]string{
+			"a.go": "//go:build !wasip1 && !js\n\npackage dep\n\nconst Name = \"<unix>\"\n",
+			"b.go": "//go:build wasip1 || js\n\npackage dep\n\nconst Name = \"<stub>\"\n",
 		}},
 		"a CPU": {want: "<amd64>", files: map[string]string{
 			"a.go":       "package dep\n\nconst Name = name\n",

@@ -68,14 +68,17 @@ func platformContext(platform string) gobuild.Context {
 	return c
 }
 
-// platforms returns the targets to try. Local files for wasip1 come first, because they were written for the simulator.
+// platforms returns the targets to try. Local files that select only wasip1 come first, because they were probably written
+// for the simulator.
 func (p listedPackage) platforms() []string {
 	if p.Module == nil || p.Dir == "" {
 		return nil
 	}
 	if p.isLocal() {
-		guest := platformContext(guestPlatform)
-		if found, _ := guest.ImportDir(p.Dir, 0); slices.Contains(found.AllTags, guest.GOOS) { // the compiler reports invalid files
+		guest, browser := platformContext(guestPlatform), platformContext("js/wasm")
+		own, _ := guest.ImportDir(p.Dir, 0) // the compiler reports invalid files
+		stubs, _ := browser.ImportDir(p.Dir, 0)
+		if slices.Contains(own.AllTags, guest.GOOS) && !slices.Equal(own.GoFiles, stubs.GoFiles) {
 			return append([]string{guestPlatform}, platforms...)
 		}
 	}
@@ -152,9 +155,13 @@ func (p *program) selectVariants(ctx context.Context, c compiler) (fallbacks str
 
 func (p *program) describeFallbacks(compiled []listedPackage) (lines string) {
 	for _, l := range compiled {
-		if s := p.packages[l.ImportPath]; s != nil && s.err != nil && !strings.HasPrefix(s.written.platform, "linux/") {
+		switch s := p.packages[l.ImportPath]; {
+		case s == nil || strings.HasPrefix(s.written.platform, "linux/"):
+		case s.err != nil:
 			reason := strings.Split(s.err.Error(), "\n")[1] // the compiler's first message; see failure
 			lines += fmt.Sprintf("%s (%s)\n", l.ImportPath, strings.TrimPrefix(reason, l.ImportPath+"/"))
+		case len(s.variants) > 1:
+			lines += l.ImportPath + " (it has files for wasip1)\n"
 		}
 	}
 	return strings.TrimSpace(lines)

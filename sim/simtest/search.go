@@ -12,7 +12,7 @@ import (
 // lookahead is the number of outcomes per worker that can wait for an earlier run, which may be much slower.
 const lookahead = 4
 
-var errGoexit = errors.New("the invariant called t.Fatal or require; return an error instead")
+var errGoexit = errors.New("System.Invariant or System.Progress called t.Fatal or require; return a result instead")
 
 // runAll simulates runs on all CPUs, and returns their outcomes in order. When the caller stops, so do the later runs.
 func (s *simulator) runAll(ctx context.Context, ids iter.Seq[runID]) iter.Seq[outcome] {
@@ -94,6 +94,8 @@ func (s *simulator) checkProgressDuringFaults(ctx context.Context, t totals) *fa
 	switch {
 	case shown.failure != nil && shown.failure.kind == stopped:
 		return shown.failure
+	case shown.failure != nil:
+		advice = fmt.Sprintf("without faults, the seed fails: %s: %v", shown.failure.kind, shown.failure.err)
 	case shown.duringFaults == 0:
 		advice = fmt.Sprintf("even without faults, nothing succeeds in the first %v; look in the log for what the clients or the "+
 			"servers wait for, or increase System.Duration", s.Duration)
