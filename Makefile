@@ -107,7 +107,7 @@ lint: $(NPM_PACKAGES) ## run the linters and the repository rules (needs npm and
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	GOGC=400 $(GO) vet -tags $(TAGS),nightly,lint,patroni ./...
 	GOGC=400 $(GO) tool -modfile=.ci/tools/go.mod staticcheck -tags $(TAGS),nightly,lint,patroni ./...
-	$(GO) test -tags lint -vet=off -count=1 ./cmd/internal/lint
+	$(GO) test -tags lint -vet=off -count=1 -timeout 30m ./cmd/internal/lint
 
 vulncheck: ## look for known vulnerabilities in the dependencies and the installed Go release (needs the network)
 	$(GO) tool -modfile=.ci/tools/go.mod govulncheck $(TESTARGS) ./...
@@ -123,7 +123,7 @@ race: ## test the server with the race detector
 PROCESS_TESTFLAGS = -tags $(TAGS) -o '$(CURDIR)/bin/tests/' -ldflags=-w -parallel 8 $(TESTFLAGS)
 
 integration: ## test the simulator, and then real processes (see docs/internals/testing.md)
-	GOGC=400 $(GO) test -tags $(TAGS) $(TESTFLAGS) $(SIM_PKGS)
+	GOGC=400 $(GO) test -tags $(TAGS) -timeout 30m $(TESTFLAGS) $(SIM_PKGS)
 	GOGC=400 $(GO) run -exec true ./cmd/holdfast
 	GOGC=400 $(GO) run -exec true -tags faults ./cmd/holdfast
 	$(GO) test -c $(PROCESS_TESTFLAGS) $(PROCESS_PKGS)

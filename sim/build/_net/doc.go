@@ -4,5 +4,5 @@
 // and host name lookups with the host functions of package engine, and do not compile on their own.
 //
 // Deadlines, CloseWrite and syscall.RawConn work as on real sockets. Socket options and the local address of a TCP dial
-// are ignored. Unix sockets, raw IP sockets, control messages, CloseRead and other DNS queries are not supported.
+// are ignored. Unix sockets, raw IP sockets, control messages, CloseRead and other DNS records are not supported.
 package net

@@ -7,9 +7,6 @@ import (
 	"unsafe"
 )
 
-// The files of this directory add a part of Linux's API to package syscall. Programs get the same package in place of
-// golang.org/x/sys/unix. Whatever a function cannot do must be an error.
-
 // Constants of Linux.
 const (
 	EWOULDBLOCK = EAGAIN
