@@ -20,9 +20,9 @@ type fileDamage struct {
 	// attemptsLeft is the number of times that a file may still be damaged. The member then stays down until ends.
 	attemptsLeft int64
 	ends         int64
-	// index and term are what the member must not lose: its last entry that was both synced and applied, and its term.
-	index, term uint64
-	files       []damagedFile
+	// These are what the member must not lose: the last entry that it has promised to keep, its term and the term of its vote.
+	index, term, voteTerm uint64
+	files                 []damagedFile
 }
 
 // damagedFile holds the original contents of a file, and describes its damage.
@@ -48,12 +48,23 @@ func damageFile(_ *nemesis, f *injection) (string, func()) {
 			rng:          rand.New(rand.NewPCG(f.chance(0), f.chance(1))),
 			attemptsLeft: f.Operations,
 			ends:         f.ends,
-			index:        min(p.last.index, p.unsynced-1),
+			index:        p.lastKeptIndex(),
 			term:         p.term,
+			voteTerm:     p.voteTerm,
 		}
 		m.damageNextFile()
 	})
 	return fmt.Sprintf("%s is killed, and restarts up to %d times with a damaged file", m.Name, f.Operations), nil
+}
+
+// lastKeptIndex returns the last entry that the process has synced and applied, or has acknowledged. A later leader can replace
+// acknowledged entries, so they count only while the term lasts.
+func (p *process) lastKeptIndex() uint64 {
+	index := min(p.last.index, p.unsynced-1)
+	if acked := p.durable.acknowledged; acked.term == p.syncedStableValue("CurrentTerm") {
+		return max(index, acked.index)
+	}
+	return index
 }
 
 // damageNextFile damages the data of a member that is down, or ends the fault if no attempts are left.
@@ -72,10 +83,16 @@ func (m *machine) damageNextFile() {
 		if damaged == nil {
 			m.Disk.Wipe(file)
 		} else {
-			m.Disk.Replace(file, damaged)
+			m.replaceFile(file, damaged)
 		}
 		d.files = append(d.files, damagedFile{path: file, effect: effect, intact: intact})
 		m.w.log(m.Name, "damage", file+": "+effect)
+	}
+}
+
+func (m *machine) replaceFile(file string, contents []byte) {
+	if !m.Disk.Replace(file, contents) {
+		m.w.violate(anomaly.Inconclusive, m, "the simulator cannot replace %s on %s", file, m.Name)
 	}
 }
 
@@ -145,14 +162,14 @@ func (m *machine) restoreDamagedFile(e engine.Exit, output []string) bool {
 	m.w.counts.ExpectedExits++
 	m.w.log(m.Name, "excused", "caused by a damaged file, which is now restored")
 	for _, f := range d.files {
-		m.Disk.Replace(f.path, f.intact)
+		m.replaceFile(f.path, f.intact)
 	}
 	m.damageNextFile()
 	return true
 }
 
 // checkDamageIsHarmless is called when Raft starts. It checks that a member that has started despite a damaged file still has its
-// entries and its term.
+// entries, its term and its vote.
 func (p *process) checkDamageIsHarmless(term uint64) {
 	d := p.m.cond.damage
 	if d == nil {
@@ -165,6 +182,9 @@ func (p *process) checkDamageIsHarmless(term uint64) {
 	}
 	if term < d.term {
 		p.violate(anomaly.DurabilityViolation, "started in term %d, although it had acted in term %d; damage: %v", term, d.term, d.files)
+	}
+	if p.syncedStableValue("LastVoteTerm") < d.voteTerm {
+		p.violate(anomaly.DurabilityViolation, "started without its vote in term %d; damage: %v", d.voteTerm, d.files)
 	}
 }
 

@@ -80,6 +80,7 @@ func TestMemberMustNotStartAfterDamageThatLosesState(t *testing.T) {
 		"nothing is lost":  {before: fileDamage{index: 7, term: 2}},
 		"an entry is lost": {before: fileDamage{index: 8, term: 2}, violations: 1},
 		"the term is lost": {before: fileDamage{index: 7, term: 3}, violations: 1},
+		"the vote is lost": {before: fileDamage{index: 7, term: 2, voteTerm: 2}, violations: 1},
 	} {
 		m := machineWithLog(t)
 		m.cond.damage = &c.before

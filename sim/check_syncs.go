@@ -30,6 +30,8 @@ type durability struct {
 	// when the last AppendEntries arrived.
 	lastStored uint64
 	wasSyncing bool
+	// acknowledged has the highest index that the process has acknowledged to the leader of the latest such term.
+	acknowledged logEntry
 }
 
 // pendingEntry is a log entry that is not durable yet.
@@ -168,7 +170,11 @@ func (p *process) checkSynced(last uint64) {
 // checkAcknowledged is called when a follower sends a success to the leader of term. It checks that the entries up to last are
 // durable, unless a later leader may have replaced them while the response was queued.
 func (p *process) checkAcknowledged(last, term uint64) {
-	if d := &p.durable; d.hasUnsynced(last) && d.term <= term {
+	d := &p.durable
+	if term > d.acknowledged.term || term == d.acknowledged.term && last > d.acknowledged.index {
+		d.acknowledged = logEntry{index: last, term: term}
+	}
+	if d.hasUnsynced(last) && d.term <= term {
 		p.violate(anomaly.DurabilityViolation, "acknowledged the entries up to %d before it had synced entry %d", last, d.pending[0].index)
 	}
 }

@@ -20,6 +20,7 @@ const (
 	forExpirations purpose = "expiration" // choice of the node that is tested after the last fault
 	forCore        purpose = "core"       // choice of the core in liveness mode; entity: machine
 	forCorruption  purpose = "corruption" // which bit of a segment flips, if any; entity: sender
+	forMisread     purpose = "misread"    // which reads return a flipped bit; entity: machine and incarnation
 	forTimeSlice   purpose = "time-slice" // how long a throttled machine runs; entity: machine
 
 	forCapacity   purpose = "capacity"   // the capacity of a member; entity: machine and incarnation

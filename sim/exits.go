@@ -85,5 +85,5 @@ func (c *faultState) explainsExit(e engine.Exit, output []string, at int64) bool
 
 // diskFaultExplainsExit is like explainsExit, but considers only failed disk operations.
 func (c *faultState) diskFaultExplainsExit(e engine.Exit, output []string, at int64) bool {
-	return c.hadDiskFault(at) && diskFaultErrors.covers(e, output)
+	return c.hadDiskFault(at) && (diskFaultErrors.covers(e, output) || c.exitReason == misreadReason && damageErrors.covers(e, output))
 }

@@ -68,6 +68,7 @@ type process struct {
 	sampledUntil   int64              // when its last sample of the disk ended, or math.MaxInt64 during one
 	term           uint64             // last reported Raft term
 	last           logEntry           // last applied entry
+	fileReads      uint64             // number of reads that could have been misread
 	logFailure     string             // describes the failed log write or sync, if any
 	// onNote, if set, receives the notes of the process, which the checkers then do not see.
 	onNote func(kind note.Kind, data []byte)
@@ -219,7 +220,13 @@ func (p *process) Listening(port int, open bool) {
 	}
 }
 
-func (p *process) DiskFault(op disk.Op, path string) disk.Fault { return p.m.diskFault(op, path) }
+func (p *process) DiskFault(op disk.Op, path string) disk.Fault {
+	injected := p.m.diskFault(op, path)
+	if op == disk.OpRead && injected.Errno == 0 {
+		injected.Misread = p.misread(path)
+	}
+	return injected
+}
 
 func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 	if errno == disk.NoSpace && p.m.cond.full {

@@ -110,6 +110,27 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	return disk.Fault{Errno: errno, Chance: failure.chance}
 }
 
+// misreadReason is the faultState.exitReason after a misread.
+const misreadReason = "a read with a flipped bit"
+
+// misread decides whether a running member reads damaged data from its log or a snapshot. Unlike damage to the file, that
+// needs no repair, so it can happen on every member. The result selects the bit, or is nil.
+func (p *process) misread(file string) disk.Chance {
+	w := p.m.w
+	isChecksummed := isSegment(file) || strings.Contains(file, snapshotFiles)
+	if w.plan.MisreadOneIn == 0 || !p.checked || !isChecksummed || w.Now() >= w.plan.QuietAtNanos {
+		return nil
+	}
+	p.fileReads++
+	drawn := w.draws.at(forMisread, life(p.m.Index, p.m.Incarnation), p.fileReads)
+	if drawn%w.plan.MisreadOneIn != 0 {
+		return nil
+	}
+	p.m.allowExit(misreadReason, w.Now())
+	w.log(p.m.Name, "misread", file)
+	return func(uint64) uint64 { return drawn / w.plan.MisreadOneIn }
+}
+
 // rootPath is opened by wazero itself when a process first queries its preopened directories. Errors are not injected
 // there, because wazero would panic before the process saw them.
 const rootPath = "."

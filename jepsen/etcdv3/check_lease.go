@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/internal/access"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -135,6 +136,7 @@ func (c *checker) checkLeases() Result {
 	for _, id := range ids { // a lease's verdict depends on the evidence about the others; see expiredLease
 		res.Checked++
 		c.checkLifetime(&res, c.leases[id])
+		c.checkAbandonment(&res, c.leases[id])
 	}
 	return res
 }
@@ -287,6 +289,30 @@ func (c *checker) checkLifetime(res *Result, l *lease) {
 	for _, present := range l.present {
 		if kind, problem := c.checkPresence(l, present); problem != "" {
 			res.add(kind, present.To, "%s found lease %d or its keys, but %s", present, l.id, problem).Cite(l.lastRenewal(present))
+			return
+		}
+	}
+}
+
+// checkAbandonment checks that a long lease that never had keys has ended with the user who granted it.
+func (c *checker) checkAbandonment(res *Result, l *lease) {
+	if c.Access == nil || len(l.grants) != 1 || l.grants[0].ttl <= longTTL {
+		return
+	}
+	grant := l.grants[0].op
+	mayAttach := func(o *Op) bool {
+		return o.Request.Kind.area() != leaseArea && o.Outcome != failed && slices.Contains(o.Request.leases(), l.id)
+	}
+	if grant.Outcome != ok || c.anyCaller(grant, Committed, grant.interval(), caller.unrestricted) || slices.ContainsFunc(c.Ops, mayAttach) {
+		return
+	}
+	owner, _ := access.SplitUser(grant.User)
+	for _, o := range c.Ops {
+		if o.Request.Kind != UserDelete || o.Request.User != owner || o.Outcome != ok || o.Call < grant.Return {
+			continue
+		}
+		if i := slices.IndexFunc(l.present, func(m moment) bool { return o.Return < m.From }); i >= 0 {
+			res.add(anomaly.PhantomLease, l.present[i].To, "%s found lease %d, but %s had deleted its owner", l.present[i], l.id, o).Cite(grant)
 			return
 		}
 	}

@@ -58,6 +58,14 @@ func (c *client) move() {
 	c.endpoint = pick(c, c.env.Endpoints...)
 }
 
+// moveTo selects a member, and keeps the connection if that is the current one.
+func (c *client) moveTo(endpoint string) {
+	if endpoint != c.endpoint {
+		c.close()
+		c.endpoint = endpoint
+	}
+}
+
 func (c *client) close() {
 	if c.conn != nil {
 		_ = c.conn.Close() // fails only if it is already closed

@@ -22,9 +22,11 @@ func (w *worker) scenarios() []action {
 		{name: "overlapping writes", area: keyArea, weight: 3, run: w.sendOverlappingWrites},
 		{name: "wide transaction", area: keyArea, weight: 1, run: w.sendWideTxn},
 		{name: "shared session", area: leaseArea, weight: 3, run: w.shareSession},
+		{name: "concurrent writes", area: keyArea, weight: 4, run: w.writeConcurrently},
 	}
 	if w.env.Permit != nil {
-		list = append(list, action{name: "revoked permission", area: keyArea, weight: 4, run: w.useRevokedPermission})
+		list = append(list, action{name: "revoked permission", area: keyArea, weight: 4, run: w.useRevokedPermission},
+			action{name: "deleted user", area: leaseArea, weight: 2, run: w.deleteLeaseOwner})
 	}
 	return list
 }
@@ -154,18 +156,87 @@ func (w *worker) sendWideTxn(context.Context) {
 	w.send(w.nest(txn))
 }
 
+// startHelpers lets n helpers act concurrently, often all on the worker's member. prepare returns a helper's task. It is
+// called before any task starts, so it can use the worker too.
+func (w *worker) startHelpers(n int, prepare func(helper *worker) (task func())) *sync.WaitGroup {
+	sameMember := w.oneIn(2)
+	var tasks []func()
+	for _, helper := range w.helpers[:n] {
+		if w.skip() {
+			continue
+		}
+		if sameMember {
+			helper.moveTo(w.endpoint)
+		}
+		helper.logIn()
+		tasks = append(tasks, prepare(helper))
+	}
+	running := new(sync.WaitGroup)
+	for _, task := range tasks {
+		running.Go(task)
+	}
+	return running
+}
+
+// writeConcurrently sends several writes at the same time, so that they share a log entry, or change the keys after a member
+// has prepared another of them. Some transactions compare ranges, whose cost depends on those keys.
+func (w *worker) writeConcurrently(ctx context.Context) {
+	w.startHelpers(maxHelpers, func(helper *worker) func() {
+		if w.oneIn(4) {
+			return func() { helper.fillKeys(ctx) }
+		}
+		r := w.generate(pick(w.client, Txn, Txn, Txn, Delete))
+		for i := range r.If {
+			if w.oneIn(2) {
+				r.If[i].End = directory(sharedDirectory).End
+			}
+		}
+		return func() { helper.send(r) }
+	}).Wait()
+}
+
+// deleteLeaseOwner creates a user who grants leases, attaches keys to some of them, and deletes the user.
+func (w *worker) deleteLeaseOwner(ctx context.Context) {
+	const password = "leaving"
+	name := fmt.Sprint(spareUser, w.process)
+	w.send(Request{Kind: UserAdd, User: name, Password: password})
+	owner := w.secondUser()
+	defer owner.close()
+	var leases []int64
+	if !w.blocked && owner.logInAs(name+":"+password).Outcome == ok {
+		for range 1 + w.rng.IntN(3) {
+			granted := owner.send(Request{Kind: Grant, TTL: pick[int64](w.client, 60, longTTL, longTTL+1, maxTTL)})
+			leases = append(leases, granted.Response.Lease)
+			if w.oneIn(3) {
+				w.followUp(ctx, granted)
+			}
+		}
+	}
+	w.send(Request{Kind: UserDelete, User: name})
+	for _, id := range leases {
+		w.send(Request{Kind: TimeToLive, Lease: id})
+		w.send(Request{Kind: Revoke, Lease: id})
+	}
+}
+
+// secondUser returns a worker that can log in as another user. It must not run at the same time as w.
+func (w *worker) secondUser() *worker {
+	other := newWorker(w.env, secondUserSlot)
+	other.skip = w.skip
+	other.rng = w.rng
+	other.known = w.known
+	other.move()
+	return other
+}
+
 // permittedKeys are the keys that useRevokedPermission never revokes.
 var permittedKeys = Span{Key: lowestKey, End: "t"}
 
 // useRevokedPermission lets another user attach a key to a lease and watch it. It then revokes or reduces the permission,
 // and the user tries to continue.
 func (w *worker) useRevokedPermission(ctx context.Context) {
-	other := newWorker(w.env, secondUserSlot)
+	other := w.secondUser()
 	defer other.close()
-	other.skip = w.skip
-	other.rng = w.rng
-	other.known = w.known
-	other.move()
 	if other.logInAs(w.env.SecondUser).Outcome != ok {
 		return
 	}
@@ -333,19 +404,10 @@ func (w *worker) shareSession(ctx context.Context) {
 		return
 	}
 
-	var waiters sync.WaitGroup
-	for _, slot := range []int{firstWaiterSlot, secondWaiterSlot}[:1+w.rng.IntN(2)] {
-		if w.skip() {
-			continue
-		}
-		waiter := newWorker(w.env, slot)
-		waiter.endpoint = pick(w.client, w.env.Endpoints...)
+	waiters := w.startHelpers(1+w.rng.IntN(2), func(waiter *worker) func() {
 		r := campaign(shared)
-		waiters.Go(func() {
-			defer waiter.close()
-			waiter.sendWithin(ctx, r, retryPause+w.env.Timeout)
-		})
-	}
+		return func() { waiter.sendWithin(ctx, r, retryPause+w.env.Timeout) }
+	})
 	if sleep(ctx, w.duration(retryPause/4)) && !w.oneIn(3) {
 		w.proclaimFor(campaign(shared))
 	}

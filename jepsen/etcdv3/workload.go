@@ -88,9 +88,11 @@ const (
 	twinSlot
 	stallSlot
 	overtakerSlot
-	firstWaiterSlot
-	secondWaiterSlot
+	firstHelperSlot // must be last
 )
+
+// maxHelpers is the number of workers that send requests at the same time as the main worker.
+const maxHelpers = 3
 
 // moveOneIn is the inverse probability that a step switches members.
 const moveOneIn = 60
@@ -101,6 +103,7 @@ type worker struct {
 	skip func() bool
 	// blocked is set if the last request lacked an available member or valid credentials, as the next one probably would.
 	blocked bool
+	helpers []*worker // only in the main slot
 }
 
 func newWorker(env *Env, slot int) *worker {
@@ -136,6 +139,10 @@ func Run(ctx context.Context, name string, env Env) {
 	w := newWorker(&env, mainSlot)
 	w.skip = env.Skip
 	defer w.close()
+	for i := range maxHelpers {
+		w.helpers = append(w.helpers, newWorker(&env, firstHelperSlot+i))
+		defer w.helpers[i].close()
+	}
 	actions := w.actions(name)
 	for env.Next() {
 		w.selectEndpoint()
@@ -169,9 +176,8 @@ func (w *worker) selectEndpoint() {
 	if w.env.Aim == nil {
 		return
 	}
-	if endpoint, ok := w.env.Aim(); ok && endpoint != w.endpoint {
-		w.close()
-		w.endpoint = endpoint
+	if endpoint, ok := w.env.Aim(); ok {
+		w.moveTo(endpoint)
 	}
 }
 

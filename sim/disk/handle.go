@@ -65,10 +65,10 @@ func (h *handle) Read(p []byte) (int, sys.Errno) {
 
 // Pread implements sys.File.
 func (h *handle) Pread(p []byte, off int64) (int, sys.Errno) {
-	errno := h.enter(OpRead).Errno
+	fault := h.enter(OpRead)
 	switch {
-	case errno != 0:
-		return 0, h.after(OpRead, off, 0, nil, errno)
+	case fault.Errno != 0:
+		return 0, h.after(OpRead, off, 0, nil, fault.Errno)
 	case h.node.isDir():
 		return 0, h.after(OpRead, off, 0, nil, sys.EISDIR)
 	case !h.canRead:
@@ -79,6 +79,10 @@ func (h *handle) Pread(p []byte, off int64) (int, sys.Errno) {
 	n := 0
 	if off < int64(len(h.node.file.data)) {
 		n = copy(p, h.node.file.data[off:])
+	}
+	if fault.Misread != nil && n > 0 {
+		bit := fault.Misread(0) % uint64(8*n)
+		p[bit/8] ^= 1 << (bit % 8)
 	}
 	return n, h.after(OpRead, off, int64(n), p[:n], 0)
 }

@@ -44,6 +44,8 @@ type Fault struct {
 	// Chance determines how much of a failing operation takes effect: a prefix of a write's sectors, or a subset of a
 	// sync's sectors or directory entries. If Chance is nil, the operation has no effect.
 	Chance Chance
+	// Misread, if not nil, selects a bit that is flipped in the result of a successful read. The file does not change.
+	Misread Chance
 }
 
 // Chance is the random source for one fault. It returns the nth uniformly distributed value, starting at 0, and must be

@@ -104,6 +104,8 @@ var ofV3 = []Limit{
 	{Package: "kernel", Const: "v3HistoryDivisor", Type: "int64", Low: 1 << 20, High: 1 << 20, Unreached: uncompared},
 	{Package: "kernel", Const: "minV3HistoryReserve", Type: "int64", Low: 256, High: 8 << 10, Unreached: uncompared},
 	{Package: "kernel", Const: "DefaultRetention", Type: "clustertime.Time", Low: second / 8, High: 2 * second, Unreached: uncompared},
+	{Package: "kernel", Const: "maxEntryScan", Low: 1, High: 16},
+	{Package: "kernel/mvcc", Const: "spareKeys", Type: "int64", Low: 1, High: 4, Unreached: uncompared},
 	{Package: "kernel/access", Const: "MaxLogins", Low: 1, High: 4, Unreached: "few runs have logins"},
 	{Package: "kernel/mvcc", Const: "maxTrimBlocks", Low: 1, High: 4},
 	{Package: "kernel/mvcc", Const: "maxBlockEvents", Low: 1, High: 16},

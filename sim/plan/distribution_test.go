@@ -60,6 +60,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"spinning disks":       p.SyncMinNanos > int64(time.Millisecond),
 		"CPU costs":            p.WorkTakesTime,
 		"priorities":           p.Priorities != Priorities{},
+		"misreads":             p.MisreadOneIn > 0,
 		"preemption":           p.Preempts,
 	}
 	for _, workload := range suite.Workloads() {

@@ -41,6 +41,7 @@ func Draw(o Options) Plan {
 	p.drawBackup(&o)
 	if o.Faults == nil && !o.idle() {
 		p.drawSlowdown(s, kind.slowdownPercent)
+		p.drawMisreads(s)
 	}
 	if o.MixedVersions {
 		p.drawUpgrades(s)
@@ -112,6 +113,14 @@ func (p *Plan) drawEnvironment(s seed) {
 	if s.enables("spinning disks", 20) {
 		p.SyncMinNanos = int64(5 * time.Millisecond)
 		p.SyncMaxNanos = int64(20 * time.Millisecond)
+	}
+}
+
+// drawMisreads lets some runs read damaged data. Members mostly read the log from their cache, so these runs have a small one.
+func (p *Plan) drawMisreads(s seed) {
+	if p.HasSmallLimits() && s.enables("misreads", 30) {
+		p.MisreadOneIn = oneOf[uint64](s.stream("misread rate"), 4, 16, 64)
+		p.reduceLimit(s, logCacheBytes)
 	}
 }
 

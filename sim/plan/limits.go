@@ -26,6 +26,7 @@ const (
 	v3BlockEvents      = "kernel/mvcc.maxBlockEvents"
 	v3BlockBytes       = "kernel/mvcc.maxBlockBytes"
 	v2BacklogBytes     = "node/internal/watch.maxBacklogBytes"
+	logCacheBytes      = "wal.DefaultCacheBytes"
 	basePause          = "node/backup/schedule.basePause"
 	maxRetryPause      = "node/backup/schedule.maxRetryPause"
 )

@@ -90,6 +90,10 @@ type Plan struct {
 	// WorkTakesTime makes long computations in the members consume virtual time, at a cost that varies by process.
 	WorkTakesTime bool `json:"work_takes_time,omitempty"`
 
+	// MisreadOneIn, if nonzero, is the inverse probability that a running member's read of its log or of a snapshot has a
+	// flipped bit, until the quiet period.
+	MisreadOneIn uint64 `json:"misread_one_in,omitempty"`
+
 	// Limits lists the store's limits that are reduced.
 	Limits []limits.Value `json:"limits,omitempty"`
 
@@ -220,6 +224,9 @@ func (p *Plan) Lines() []string {
 	}
 	if k.PeerDomain != "" {
 		lines = append(lines, "peer URLs have host names")
+	}
+	if p.MisreadOneIn > 0 {
+		lines = append(lines, fmt.Sprintf("one in %d reads of the log or a snapshot has a flipped bit", p.MisreadOneIn))
 	}
 	if p.Lingers {
 		lines = append(lines, "the cluster stays idle before the read-back")

@@ -51,6 +51,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.RecoveryRun = false },
 		func(p *plan.Plan) { p.LivenessMode = false },
 		func(p *plan.Plan) { p.WorkTakesTime = false },
+		func(p *plan.Plan) { p.MisreadOneIn = 0 },
 		func(p *plan.Plan) { p.LongestValues = false },
 		func(p *plan.Plan) { p.Restores = false },
 		func(p *plan.Plan) { p.Backups = false },
