@@ -97,7 +97,7 @@ const (
 // operator changes its flags.
 func wipe(n *nemesis, f *injection) string {
 	m := f.target
-	n.noFaultsUntil = f.ends + noFaultsAfterWipe
+	n.s.w.noFaultsUntil = f.ends + noFaultsAfterWipe
 	lost := m.Name + ".data"
 	effect := "with an empty disk"
 	switch f.Variant {
@@ -114,7 +114,7 @@ func wipe(n *nemesis, f *injection) string {
 		m.Args = n.s.memberArgs(m, n.s.members[1:])
 		effect += " and an incomplete initial cluster"
 		// The member waits while its peers respond. An operator stops it before a fault can hide them.
-		n.s.w.At(n.noFaultsUntil, func() {
+		n.s.w.At(n.s.w.noFaultsUntil, func() {
 			m.cond.downUntil = 1 << 62
 			if m.proc != nil {
 				m.proc.Kill()

@@ -66,8 +66,8 @@ func upgradeMember(n *nemesis, m *machine) {
 	w := n.s.w
 	switch {
 	case w.Now() >= w.plan.QuietAtNanos: // no restarts during the quiet period
-	case w.Now() < n.noFaultsUntil:
-		w.At(n.noFaultsUntil, func() { upgradeMember(n, m) })
+	case w.Now() < w.noFaultsUntil:
+		w.At(w.noFaultsUntil, func() { upgradeMember(n, m) })
 	case m.running() && m.proc.earlier:
 		down := w.draws.between(forUpgrades, uint64(m.Index), 0, upgradeShortest, upgradeLongest)
 		down = min(down, w.plan.QuietAtNanos-w.Now())

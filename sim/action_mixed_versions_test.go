@@ -19,7 +19,7 @@ func TestUpgradeIsPostponedAfterWipe(t *testing.T) {
 		m.proc.earlier = true
 	}
 	planUpgrades(n)
-	n.noFaultsUntil = 1e9
+	n.s.w.noFaultsUntil = 1e9
 	advance(t, n.s.w, 9e8)
 	assert.False(t, n.s.members[1].proc.KillPending())
 	advance(t, n.s.w, 1_000_000_001)

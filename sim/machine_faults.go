@@ -118,7 +118,7 @@ const misreadReason = "a read with a flipped bit"
 func (p *process) misread(file string) disk.Chance {
 	w := p.m.w
 	isChecksummed := isSegment(file) || strings.Contains(file, snapshotFiles)
-	if w.plan.MisreadOneIn == 0 || !p.checked || !isChecksummed || w.Now() >= w.plan.QuietAtNanos {
+	if w.plan.MisreadOneIn == 0 || !p.checked || !isChecksummed || !w.allowsFaults() {
 		return nil
 	}
 	p.fileReads++

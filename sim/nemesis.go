@@ -24,8 +24,6 @@ type nemesis struct {
 	waiters   []*waiter
 	// active holds the faults that have not ended yet, in injection order.
 	active []*injection
-	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
-	noFaultsUntil int64
 	// destroyed counts the members whose disks were destroyed.
 	destroyed int
 	// strayed is set while the configuration contains a clone's address. See endAcceptedClone.
@@ -219,7 +217,7 @@ func (n *nemesis) applyToTargets(f fault.Fault, source, previous *machine) bool 
 // apply applies a fault to one machine and schedules its end. It returns nil if the fault is not applicable.
 func (n *nemesis) apply(scheduled fault.Fault, target *machine) *injection {
 	w := n.s.w
-	if w.Now() < n.noFaultsUntil || w.Now() >= w.plan.QuietAtNanos {
+	if !w.allowsFaults() {
 		return nil
 	}
 	spec, _ := fault.Lookup(scheduled.Action)

@@ -55,7 +55,7 @@ func (q *episodeQueue) poll() {
 		q.readyAt = now
 		w.formedAt = cmp.Or(w.formedAt, now)
 	}
-	if !q.armed && now >= q.n.noFaultsUntil {
+	if !q.armed && now >= q.n.s.w.noFaultsUntil {
 		q.startNext(now, ready)
 	}
 	w.At(now+episodeInterval, q.poll)

@@ -54,6 +54,8 @@ type world struct {
 	location  *location  // nil if the members have no snapshot location
 	// dnsOutages counts the active DNS outages of each variant.
 	dnsOutages map[fault.Variant]int
+	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.
+	noFaultsUntil int64
 
 	clusterTime clusterTimeChecker
 
@@ -78,6 +80,11 @@ type world struct {
 	mutants       map[string]bool // see Report.Mutants
 	probeCounts
 	logChecker
+}
+
+// allowsFaults reports whether a fault can begin now.
+func (w *world) allowsFaults() bool {
+	return w.Now() >= w.noFaultsUntil && w.Now() < w.plan.QuietAtNanos
 }
 
 // Counts holds event totals for a run.

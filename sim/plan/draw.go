@@ -38,6 +38,7 @@ func Draw(o Options) Plan {
 	p.drawLimits(s)
 	p.drawStore(s)
 	p.drawSmallBacklogs(s)
+	p.drawCrowdedEntries(s)
 	p.drawBackup(&o)
 	if o.Faults == nil && !o.idle() {
 		p.drawSlowdown(s, kind.slowdownPercent)
@@ -119,7 +120,7 @@ func (p *Plan) drawEnvironment(s seed) {
 // drawMisreads lets some runs read damaged data. Members mostly read the log from their cache, so these runs have a small one.
 func (p *Plan) drawMisreads(s seed) {
 	if p.HasSmallLimits() && s.enables("misreads", 30) {
-		p.MisreadOneIn = oneOf[uint64](s.stream("misread rate"), 4, 16, 64)
+		p.MisreadOneIn = oneOf[uint64](s.stream("misread rate"), 8, 16, 64)
 		p.reduceLimit(s, logCacheBytes)
 	}
 }

@@ -61,6 +61,15 @@ func (p *Plan) drawSmallBacklogs(s seed) {
 	}
 }
 
+// drawCrowdedEntries makes concurrent commands share a log entry, and exceed its limits on work.
+func (p *Plan) drawCrowdedEntries(s seed) {
+	if p.HasSmallLimits() && s.enables("crowded entries", 30) {
+		for _, name := range []string{"node/internal/replica.maxInflight", "kernel.maxEntryScan", "kernel/mvcc.spareKeys"} {
+			p.reduceLimit(s, name)
+		}
+	}
+}
+
 // reduceLimit overrides the named limit. Half of the seeds choose its minimum, because tight limits expose the most bugs.
 func (p *Plan) reduceLimit(s seed, name string) {
 	l := limits.All()[limits.ByName(name)]
