@@ -30,7 +30,7 @@ type durability struct {
 	// when the last AppendEntries arrived.
 	lastStored uint64
 	wasSyncing bool
-	// acknowledged has the highest index that the process has acknowledged to the leader of the latest such term.
+	// acknowledged holds the latest term in which the process has acknowledged entries, and the highest index in that term.
 	acknowledged logEntry
 }
 

@@ -23,7 +23,7 @@ func excuseOf(errs ...error) (e excuse) {
 var (
 	// diskFaultErrors has the guest's texts for EIO and ENOSPC.
 	diskFaultErrors = excuse{"I/O error", "No space left on device"}
-	// damageErrors keep a member with damaged files from starting.
+	// damageErrors report that a member has read damaged data.
 	damageErrors = excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost)
 	// destroyedErrors is keyed by faultState.destroyed.
 	destroyedErrors = map[string]excuse{
@@ -83,7 +83,7 @@ func (c *faultState) explainsExit(e engine.Exit, output []string, at int64) bool
 	return destroyedErrors[c.destroyed].covers(e, output) || c.diskFaultExplainsExit(e, output, at)
 }
 
-// diskFaultExplainsExit is like explainsExit, but considers only failed disk operations.
+// diskFaultExplainsExit is like explainsExit, but considers only disk operations that failed or returned a flipped bit.
 func (c *faultState) diskFaultExplainsExit(e engine.Exit, output []string, at int64) bool {
-	return c.hadDiskFault(at) && (diskFaultErrors.covers(e, output) || c.exitReason == misreadReason && damageErrors.covers(e, output))
+	return c.hadDiskFault(at) && diskFaultErrors.covers(e, output) || c.misread && damageErrors.covers(e, output)
 }

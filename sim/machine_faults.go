@@ -25,6 +25,7 @@ type faultState struct {
 	// to stay down in phase two.
 	destroyed  string
 	damage     *fileDamage // nil unless the member has yet to start with a damaged file
+	misread    bool        // the latest process has read a flipped bit, and is therefore allowed to exit
 	poweredOff bool
 	// stopRequested is when a graceful shutdown was requested, or 0. It allows the process to exit with status 0.
 	stopRequested int64
@@ -42,6 +43,7 @@ func (m *machine) heal() {
 		mayExitUntil:  c.mayExitUntil,
 		destroyed:     c.destroyed,
 		damage:        c.damage,
+		misread:       c.misread,
 		poweredOff:    c.poweredOff,
 		stopRequested: c.stopRequested,
 		downUntil:     c.downUntil,
@@ -110,25 +112,25 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	return disk.Fault{Errno: errno, Chance: failure.chance}
 }
 
-// misreadReason is the faultState.exitReason after a misread.
-const misreadReason = "a read with a flipped bit"
-
 // misread decides whether a running member reads damaged data from its log or a snapshot. Unlike damage to the file, that
 // needs no repair, so it can happen on every member. The result selects the bit, or is nil.
 func (p *process) misread(file string) disk.Chance {
 	w := p.m.w
 	isChecksummed := isSegment(file) || strings.Contains(file, snapshotFiles)
-	if w.plan.MisreadOneIn == 0 || !p.checked || !isChecksummed || !w.allowsFaults() {
+	oneIn := uint64(w.plan.MisreadOneIn)
+	if oneIn == 0 || !p.checked || !isChecksummed || !w.allowsFaults() || !p.m.hasIntactDisk() {
 		return nil
 	}
 	p.fileReads++
 	drawn := w.draws.at(forMisread, life(p.m.Index, p.m.Incarnation), p.fileReads)
-	if drawn%w.plan.MisreadOneIn != 0 {
+	if drawn%oneIn != 0 {
 		return nil
 	}
-	p.m.allowExit(misreadReason, w.Now())
-	w.log(p.m.Name, "misread", file)
-	return func(uint64) uint64 { return drawn / w.plan.MisreadOneIn }
+	return func(uint64) uint64 { // not called if the read returns nothing
+		p.m.cond.misread = true
+		w.log(p.m.Name, "misread", file)
+		return drawn / oneIn
+	}
 }
 
 // rootPath is opened by wazero itself when a process first queries its preopened directories. Errors are not injected
@@ -160,6 +162,7 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 		// A server that joins a cluster sets its former log aside, and starts a new one.
 		if from, _, _ := strings.Cut(file, "\x00"); path.Base(from) == "member" {
 			p.logFailure = ""
+			p.durable.acknowledged = logEntry{}
 		}
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
 	case p.m.Name == drillName: // a drill opens the log again for each step

@@ -14,7 +14,7 @@ func TestExitAfterInjectedFaultIsNotReportedAsCrash(t *testing.T) {
 	gaveUp := engine.Exit{Exited: true, Code: 1}
 	at := int64(5e9)
 	output := []string{"[ERROR] fatal: sync log: I/O error"}
-	m := &machine{}
+	m := testNemesis(t).s.members[0]
 	c := &m.cond
 	assert.False(t, c.explainsExit(gaveUp, output, at), "for no reason")
 	m.allowExit("a disk error", at)
@@ -35,6 +35,10 @@ func TestExitAfterInjectedFaultIsNotReportedAsCrash(t *testing.T) {
 	assert.False(t, c.explainsExit(engine.Exit{Code: 1}, output, at), "but must not crash")
 	m.allowExit("a disk error", at)
 	assert.False(t, c.diskFaultExplainsExit(gaveUp, output, at), "a failed disk operation does not explain corrupt data")
+	m.cond = faultState{misread: true}
+	m.heal()
+	assert.True(t, c.explainsExit(gaveUp, output, at), "a flipped bit does")
+	assert.False(t, c.explainsExit(gaveUp, []string{"[ERROR] fatal: another error"}, at))
 }
 
 func TestFailedJoinIsExcusedOnlyForConnectionErrors(t *testing.T) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -205,6 +206,7 @@ func (s *scenario) startIfDown(m *machine) {
 	}
 	s.powerOn(m)
 	m.cond.exitReason = m.cond.destroyed
+	m.cond.misread = false
 	m.cond.mayExitUntil = 0 // a disk fault excuses only the process that it hit
 	if m.cond.destroyed == wiped {
 		s.w.reached(probeWipedStart)
@@ -289,7 +291,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 	if m.cond.destroyed == corrupted {
 		w.reached(probeRotFound)
 	}
-	w.log(m.Name, "excused", "caused by "+m.cond.exitReason)
+	w.log(m.Name, "excused", "caused by "+cmp.Or(m.cond.exitReason, "a read with a flipped bit"))
 	if m.cond.destroyed != "" {
 		m.cond.downUntil = 1 << 62 // an operator would remove it from the cluster
 		return

@@ -5,8 +5,11 @@ import (
 	"testing"
 
 	"holdfast/jepsen/anomaly"
+	"holdfast/jepsen/internal/access"
+	kernelaccess "holdfast/kernel/access"
 
 	"github.com/stretchr/testify/assert"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // Lease 1 is granted for two seconds, and is still found after nine seconds of writes. Lease 2 has ended by then.
@@ -54,12 +57,44 @@ func TestOverdueLeaseIsNeitherRenewedNorForgotten(t *testing.T) {
 		mirror.Messages = []Message{{At: 1, Revision: 1, Created: true}, {At: 8000 * milli, Revision: 8, Events: events}}
 		s.add("", 9000, 8, Request{Kind: TimeToLive, Lease: 1}, Response{Lease: 1, GrantedTTL: 2, TTL: c.left})
 
-		var kinds []anomaly.Kind
-		for _, res := range Check(s.History) {
-			if res.Checker == leaseChecker {
-				kinds = convert(res.Findings, func(f *anomaly.Finding) anomaly.Kind { return f.Kind })
-			}
+		assert.ElementsMatch(t, c.want, s.leaseAnomalies(), name)
+	}
+}
+
+func (s *sample) leaseAnomalies() (kinds []anomaly.Kind) {
+	for _, res := range Check(s.History) {
+		if res.Checker == leaseChecker {
+			kinds = convert(res.Findings, func(f *anomaly.Finding) anomaly.Kind { return f.Kind })
 		}
-		assert.ElementsMatch(t, c.want, kinds, name)
+	}
+	return kinds
+}
+
+// A user grants a lease, which is still found after the user's deletion.
+func TestLongLeaseWithoutKeysEndsWithItsOwner(t *testing.T) {
+	for name, c := range map[string]struct {
+		ttl            int64
+		deleted        string
+		withoutAuth    bool
+		mayHaveKeys    bool
+		wantsViolation bool
+	}{
+		"long":                {ttl: longTTL + 1, deleted: "u", wantsViolation: true},
+		"short":               {ttl: longTTL, deleted: "u"},
+		"another user":        {ttl: longTTL + 1, deleted: "v"},
+		"no owner":            {ttl: longTTL + 1, deleted: "u", withoutAuth: true},
+		"a put had no result": {ttl: longTTL + 1, deleted: "u", mayHaveKeys: true},
+	} {
+		s := &sample{named: map[string]*Op{}}
+		s.Access = func(*Op, AccessSource, Interval) []*access.State {
+			return []*access.State{{Access: &kernelaccess.Access{Enabled: !c.withoutAuth}}}
+		}
+		s.add("", 10, 1, Request{Kind: Grant, Lease: 1, TTL: c.ttl}, Response{Lease: 1, TTL: c.ttl}).User = "u"
+		if c.mayHaveKeys {
+			s.add("", 20, 0, Request{Kind: Put, Span: Span{Key: "k"}, Lease: 1}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+		}
+		s.add("", 30, 1, Request{Kind: UserDelete, User: c.deleted}, Response{})
+		s.add("", 40, 1, Request{Kind: TimeToLive, Lease: 1}, Response{Lease: 1, GrantedTTL: c.ttl, TTL: c.ttl - 1})
+		assert.Equal(t, c.wantsViolation, len(s.leaseAnomalies()) > 0, name)
 	}
 }

@@ -167,6 +167,8 @@ func (w *worker) startHelpers(n int, prepare func(helper *worker) (task func()))
 		}
 		if sameMember {
 			helper.moveTo(w.endpoint)
+		} else {
+			helper.moveTo(pick(w.client, w.env.Endpoints...))
 		}
 		helper.logIn()
 		tasks = append(tasks, prepare(helper))

@@ -254,3 +254,15 @@ type permLog struct {
 }
 
 func (l *permLog) After(_ Op, _ string, _, b int64, _ []byte, _ sys.Errno) { l.last = b }
+
+func TestMisreadFlipsOneBitOfTheResultOnly(t *testing.T) {
+	d := New()
+	hooks := &faulty{op: OpRead, fault: Fault{Misread: func(uint64) uint64 { return 8*3 + 9 }}}
+	m := d.Mount(hooks)
+	write(t, m, "f", "aaa")
+	read := make([]byte, 8)
+	n, errno := open(t, m, "f", sys.O_RDONLY).Read(read)
+	require.Zero(t, errno)
+	assert.Equal(t, "aca", string(read[:n]))
+	assert.Equal(t, map[string]string{"f": "aaa"}, image(d))
+}

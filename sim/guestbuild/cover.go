@@ -68,7 +68,8 @@ func (c Coverage) instrument(file, source string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("go tool cover: %w", err)
 	}
-	text := strings.ReplaceAll(string(out), temp.Name(), path.Base(file))
+	// The first line is a directive that would put the name of a temporary directory into the module.
+	_, text, _ := strings.Cut(string(out), "\n")
 	positions := coverPosition.FindAllStringSubmatch(text, -1)
 	statements := coverStatements.FindAllStringSubmatch(text, -1)
 	if len(positions) == 0 {

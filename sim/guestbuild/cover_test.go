@@ -18,6 +18,7 @@ func TestCoverageProfileReportsEachBlock(t *testing.T) {
 	require.NoError(t, err)
 	_, err = parser.ParseFile(token.NewFileSet(), "p.go", source, 0)
 	require.NoError(t, err)
+	assert.True(t, strings.HasPrefix(source, "package p"), "positions do not depend on temporary files")
 	require.Len(t, c, 3)
 	for block := range c {
 		assert.Contains(t, source, `Report("`+block+`")`)

@@ -122,6 +122,7 @@ func (p *Plan) bounds() []bound {
 		{name: "round", is: p.RoundNanos, hi: maxPlanNanos},
 		{name: "restore_boost", is: int64(p.RestoreBoost), hi: maxBoost},
 		{name: "bulk", is: p.BulkBytes, hi: maxBulkBytes},
+		{name: "misread_one_in", is: p.MisreadOneIn, hi: math.MaxInt32},
 		{name: "client_window", is: p.ClientWindow, hi: engine.DefaultWindow},
 		{name: "knobs.history_events", is: int64(k.HistoryEvents), lo: kernel.MinHistoryEvents, hi: kernel.MaxHistoryEvents},
 		{name: "knobs.quota_bytes", is: cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), lo: kernel.MinQuotaBytes, hi: kernel.MaxQuotaBytes},

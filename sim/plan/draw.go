@@ -120,7 +120,7 @@ func (p *Plan) drawEnvironment(s seed) {
 // drawMisreads lets some runs read damaged data. Members mostly read the log from their cache, so these runs have a small one.
 func (p *Plan) drawMisreads(s seed) {
 	if p.HasSmallLimits() && s.enables("misreads", 30) {
-		p.MisreadOneIn = oneOf[uint64](s.stream("misread rate"), 8, 16, 64)
+		p.MisreadOneIn = oneOf[int64](s.stream("misread rate"), 8, 16, 64)
 		p.reduceLimit(s, logCacheBytes)
 	}
 }

@@ -92,7 +92,7 @@ type Plan struct {
 
 	// MisreadOneIn, if nonzero, is the inverse probability that a running member's read of its log or of a snapshot has a
 	// flipped bit, until the quiet period.
-	MisreadOneIn uint64 `json:"misread_one_in,omitempty"`
+	MisreadOneIn int64 `json:"misread_one_in,omitempty"`
 
 	// Limits lists the store's limits that are reduced.
 	Limits []limits.Value `json:"limits,omitempty"`
