@@ -77,6 +77,7 @@ func (k *sink) publish() error {
 	if err := durable.Rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
 		return errors.Join(err, durable.RemoveAll(k.tmp))
 	}
+	k.store.lastWritten.Store(k.meta.Index)
 	return durable.SyncDir(k.store.dir)
 }
 

@@ -26,6 +26,7 @@ type Snapshots struct {
 	dir         string
 	keep        int // number of intact snapshots to keep
 	changes     atomic.Uint64
+	lastWritten atomic.Uint64            // see LastWritten
 	readers     atomic.Int64             // the results of Open that have not been closed
 	observeSync func(took time.Duration) // may be nil
 
@@ -158,6 +159,10 @@ func (s *Snapshots) logDamageOnce(snapshot *foundSnapshot) {
 // Changes returns the number of snapshots that were completed or quarantined since the store was opened. A caller can
 // cache the result of List for as long as this number is unchanged.
 func (s *Snapshots) Changes() uint64 { return s.changes.Load() }
+
+// LastWritten returns the index of the snapshot that was completed last since the store was opened, or 0. Unlike List, it
+// includes a snapshot that has been damaged since.
+func (s *Snapshots) LastWritten() uint64 { return s.lastWritten.Load() }
 
 // DiskBytes returns the size of each snapshot's state, including snapshots that are being written or removed. It omits
 // any that cannot be examined.

@@ -181,17 +181,16 @@ func (w *worker) startHelpers(n int, prepare func(helper *worker) (task func()))
 }
 
 // writeConcurrently sends several writes at the same time, so that they share a log entry, or change the keys after a member
-// has prepared another of them. Some transactions compare ranges, whose cost depends on those keys.
+// has prepared another of them. Most transactions compare a range, whose cost depends on those keys.
 func (w *worker) writeConcurrently(ctx context.Context) {
 	w.startHelpers(maxHelpers, func(helper *worker) func() {
 		if w.oneIn(4) {
 			return func() { helper.fillKeys(ctx) }
 		}
 		r := w.generate(pick(w.client, Txn, Txn, Txn, Delete))
-		for i := range r.If {
-			if w.oneIn(2) {
-				r.If[i].End = directory(sharedDirectory).End
-			}
+		if r.Kind == Txn && !w.oneIn(4) {
+			unchanged := Compare{Span: directory(sharedDirectory), Target: pb.Compare_MOD, Result: pb.Compare_LESS, Mod: w.revision(Txn) + 1}
+			r.If = append([]Compare{unchanged}, r.If...)
 		}
 		return func() { helper.send(r) }
 	}).Wait()

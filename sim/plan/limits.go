@@ -65,7 +65,7 @@ func (p *Plan) drawSmallBacklogs(s seed) {
 func (p *Plan) drawCrowdedEntries(s seed) {
 	if p.HasSmallLimits() && s.enables("crowded entries", 30) {
 		for _, name := range []string{"node/internal/replica.maxInflight", "kernel.maxEntryScan", "kernel/mvcc.spareKeys"} {
-			p.reduceLimit(s, name)
+			p.setLimit(name, 1)
 		}
 	}
 }

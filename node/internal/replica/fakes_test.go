@@ -38,14 +38,15 @@ type fakeOwner struct {
 func (o *fakeOwner) appliedSnapshot() (snapshotEnd, error) {
 	return snapshotEnd{index: o.snapshot.Index, term: o.snapshot.Term}, nil
 }
-func (o *fakeOwner) appliedIndex() uint64   { return o.applied }
-func (o *fakeOwner) commitIndex() uint64    { return o.committed }
-func (o *fakeOwner) noteConflict(err error) { o.conflict = err }
-func (o *fakeOwner) beforeAppend(int)       {}
-func (o *fakeOwner) noteStored(uint64)      {}
-func (o *fakeOwner) noteLogEmptied()        {}
-func (o *fakeOwner) offersState() bool      { return false }
-func (o *fakeOwner) fatal(err error)        { o.failure = err }
+func (o *fakeOwner) lastWrittenSnapshot() uint64 { return o.snapshot.Index }
+func (o *fakeOwner) appliedIndex() uint64        { return o.applied }
+func (o *fakeOwner) commitIndex() uint64         { return o.committed }
+func (o *fakeOwner) noteConflict(err error)      { o.conflict = err }
+func (o *fakeOwner) beforeAppend(int)            {}
+func (o *fakeOwner) noteStored(uint64)           {}
+func (o *fakeOwner) noteLogEmptied()             {}
+func (o *fakeOwner) offersState() bool           { return false }
+func (o *fakeOwner) fatal(err error)             { o.failure = err }
 
 // noRaft returns the holder of a raft instance that is still being created.
 func noRaft() *atomic.Pointer[raft.Raft] { return new(atomic.Pointer[raft.Raft]) }

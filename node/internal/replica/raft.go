@@ -251,6 +251,7 @@ func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.ap
 func (r *Replica) appliedSnapshot() (snapshotEnd, error)    { return r.stores.appliedSnapshot() }
 func (r *Replica) appliedIndex() uint64                     { return r.state.appliedIndex.Load() }
 func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
+func (r *Replica) lastWrittenSnapshot() uint64              { return r.stores.snapshots.LastWritten() }
 func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
 func (r *Replica) noteLogEmptied()                          { wait.Signal(r.logEmptied) }
 

@@ -40,6 +40,8 @@ type logStore struct {
 type logOwner interface {
 	fatalHandler
 	appliedSnapshot() (snapshotEnd, error)
+	// lastWrittenSnapshot returns the index of the latest snapshot of this process, which may be damaged.
+	lastWrittenSnapshot() uint64
 	appliedIndex() uint64
 	commitIndex() uint64
 	// beforeAppend is called with the size of the entries that are about to be stored. It may wait for disk space.
@@ -189,6 +191,9 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	// An entry is needed if it is committed and the snapshot does not cover it.
 	includesNeeded := lo <= committed && min(hi, committed) > snapshotEnd
 	if includesNeeded {
+		if lo > snapshotEnd && hi <= s.owner.lastWrittenSnapshot() { // a compaction, so no leader would end a conflict
+			return fmt.Errorf("the snapshot of the entries up to %d cannot be used: %w", hi, ErrCommitted)
+		}
 		if lo > snapshotEnd {
 			err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
 				lo, ErrCommitted, committed)

@@ -177,6 +177,25 @@ func TestConflictWithCommittedEntriesStopsServing(t *testing.T) {
 	})
 }
 
+// A disk can damage a snapshot as it is written. raft then compacts the log, which is denied, but is no conflict with a leader.
+func TestDamagedNewSnapshotDoesNotStopService(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		r := c.live[0]
+		first, err := r.stores.log.FirstIndex()
+		require.NoError(t, err)
+		last := r.currentRaft().LastIndex()
+		sink, err := r.stores.snapshots.Create(raft.SnapshotVersionMax, last, 1, raft.Configuration{Servers: r.raft.servers()}, 1, nil)
+		require.NoError(t, err)
+		require.NoError(t, sink.Close())
+		require.NoError(t, os.Truncate(filepath.Join(r.cfg.Dir, "snapshots", sink.ID(), "meta"), 0))
+
+		require.ErrorIs(t, r.newLogStore(noRaft()).DeleteRange(first, last), ErrCommitted)
+		require.NoError(t, r.gate.checkServing())
+		c.put(r, "/k", "after the compaction")
+	})
+}
+
 // raft compacts the log after its own snapshot while another goroutine installs a newer snapshot from the leader.
 func TestCompactionDuringInstallIsNoConflict(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
