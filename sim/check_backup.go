@@ -108,7 +108,7 @@ func (c *backupChecker) uploadedLog(r objects.Request) (_ replay.LogFile, ok boo
 }
 
 // checkContinues checks that a running uploader skips no entry that its log still has, even if a snapshot covers that entry.
-// The lag would rarely show that, because the next snapshot closes the gap.
+// The lag would rarely show that, because the next snapshot closes the gap. An entry that may have been misread counts as lost.
 func (c *backupChecker) checkContinues(r objects.Request) {
 	file, ok := c.uploadedLog(r)
 	previous := c.uploaded[r.Client]
@@ -117,7 +117,7 @@ func (c *backupChecker) checkContinues(r objects.Request) {
 	}
 	c.w.reached(probeContinuedUpload)
 	stored := listLineage(c.l.archive, c.lineage()).Logs
-	if end := stored[len(stored)-1].Last.Index; file.First > end+1 {
+	if end := stored[len(stored)-1].Last.Index; file.First > end+1 && uint64(end) >= c.w.misread {
 		c.violate(anomaly.LostBackup, "%s continued with %s, although entries %d to %d were never stored, and its log begins at %d",
 			r.Machine(), r.Name, end+1, file.First-1, r.LogStart)
 	}
@@ -125,7 +125,7 @@ func (c *backupChecker) checkContinues(r objects.Request) {
 
 // checkGap checks that a fault or a short Raft log explains a gap that the final verification has reported.
 func (c *backupChecker) checkGap(text string) {
-	if c.w.plan.KeepsLog() && c.w.installed == 0 && c.changedAt == 0 {
+	if c.w.plan.KeepsLog() && c.w.installed == 0 && c.w.misread == 0 && c.changedAt == 0 {
 		c.violate(anomaly.LostBackup, "the backup fails its verification, although the members have kept their logs: %s", text)
 	}
 }
@@ -226,7 +226,7 @@ func (c *backupChecker) isDisturbed() bool {
 
 // mayNeedBase reports whether the backup may have a gap that lasts until the next snapshot.
 func (c *backupChecker) mayNeedBase() bool {
-	return !c.w.plan.KeepsLog() || uint64(c.newestBase.Index) <= c.changedAt || c.w.installed > c.recoverable()
+	return !c.w.plan.KeepsLog() || uint64(c.newestBase.Index) <= c.changedAt || max(c.w.installed, c.w.misread) > c.recoverable()
 }
 
 // awaitLastWrite is called when the clients have exited. Whatever the faults have done to the backup, it must catch up.

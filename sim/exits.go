@@ -7,6 +7,8 @@ import (
 	"holdfast/node"
 	"holdfast/sim/engine"
 	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
 )
 
 // An excuse lists the errors with which a process may exit in some situation. The host sees only their text. An exit with
@@ -25,6 +27,8 @@ var (
 	diskFaultErrors = excuse{"I/O error", "No space left on device"}
 	// damageErrors report that a member has read damaged data.
 	damageErrors = excuseOf(wal.ErrCorrupt, wal.ErrEntriesLost)
+	// misreadErrors includes the absence of entries that only an unreadable snapshot has.
+	misreadErrors = slices.Concat(damageErrors, excuseOf(raft.ErrLogNotFound))
 	// destroyedErrors is keyed by faultState.destroyed.
 	destroyedErrors = map[string]excuse{
 		corrupted: damageErrors,
@@ -85,5 +89,5 @@ func (c *faultState) explainsExit(e engine.Exit, output []string, at int64) bool
 
 // diskFaultExplainsExit is like explainsExit, but considers only disk operations that failed or returned a flipped bit.
 func (c *faultState) diskFaultExplainsExit(e engine.Exit, output []string, at int64) bool {
-	return c.hadDiskFault(at) && diskFaultErrors.covers(e, output) || c.misread && damageErrors.covers(e, output)
+	return c.hadDiskFault(at) && diskFaultErrors.covers(e, output) || c.misread && misreadErrors.covers(e, output)
 }

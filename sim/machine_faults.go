@@ -128,6 +128,7 @@ func (p *process) misread(file string) disk.Chance {
 	}
 	return func(uint64) uint64 { // not called if the read returns nothing
 		p.m.cond.misread = true
+		w.misread = w.applied
 		w.log(p.m.Name, "misread", file)
 		return drawn / oneIn
 	}
