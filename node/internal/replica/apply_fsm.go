@@ -362,6 +362,7 @@ func (f *fsm) replace(k *kernel.State) error {
 	s := f.state
 	s.mu.Lock()
 	s.kernel = k
+	s.restoredIndex.Store(uint64(k.AppliedIndex()))
 	s.configuration.Store(nil) // loaded lazily from the snapshot
 	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
 	s.publishApplied(k.ClockSession().Term)

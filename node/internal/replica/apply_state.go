@@ -44,6 +44,7 @@ type state struct {
 	unsavedCost   atomic.Uint64                         // the cost of the entries applied since this member last took a snapshot
 	hasTTLs       atomic.Bool                           // whether any key has a TTL, or a lease exists
 	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
+	restoredIndex atomic.Uint64                         // the applied index after the last restore
 
 	start     time.Time
 	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start

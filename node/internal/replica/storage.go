@@ -275,9 +275,14 @@ func (st *stores) committedConfiguration() (*members.Configuration, error) {
 		return configuration, nil
 	}
 	changes := st.snapshots.Changes()
+	restored := st.state.restoredIndex.Load()
 	snapshots, err := st.snapshots.List()
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot configuration: %w", err)
+	}
+	// List omits damaged snapshots, and an older snapshot may have an earlier configuration.
+	if restored > 0 && (len(snapshots) == 0 || snapshots[0].Index < restored) {
+		return nil, fmt.Errorf("read snapshot configuration: the snapshot of index %d: %w", restored, wal.ErrCorrupt)
 	}
 	if len(snapshots) == 0 || snapshots[0].Index > st.state.appliedIndex.Load() {
 		return &members.Configuration{}, nil // no configuration has been applied yet

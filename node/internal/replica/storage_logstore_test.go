@@ -196,6 +196,34 @@ func TestDamagedNewSnapshotDoesNotStopService(t *testing.T) {
 	})
 }
 
+func TestConfigurationIsNotReadFromOlderSnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		for _, key := range []string{"/older", "/newer"} {
+			c.put(c.live[0], key, "v")
+			require.NoError(t, c.live[0].currentRaft().Snapshot().Error())
+		}
+		c.stop(0)
+		c.start(0)
+		c.leader()
+		r := c.live[0]
+		snapshots, err := r.stores.snapshots.List()
+		require.NoError(t, err)
+		require.Len(t, snapshots, 2)
+		require.NoError(t, os.Truncate(filepath.Join(r.cfg.Dir, "snapshots", snapshots[0].ID, "meta"), 0))
+
+		r.state.configuration.Store(nil) // as before its first use
+		_, err = r.stores.committedConfiguration()
+		require.ErrorIs(t, err, wal.ErrCorrupt)
+
+		c.put(r, "/newest", "v")
+		require.NoError(t, r.currentRaft().Snapshot().Error())
+		configuration, err := r.stores.committedConfiguration()
+		require.NoError(t, err)
+		require.Equal(t, r.raft.servers(), configuration.Servers)
+	})
+}
+
 // raft compacts the log after its own snapshot while another goroutine installs a newer snapshot from the leader.
 func TestCompactionDuringInstallIsNoConflict(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
