@@ -321,7 +321,9 @@ func (c *checker) checkAbandonment(res *Result, l *lease) {
 // earliestEnd returns the time until which a lease must last, given the changes that can precede a moment.
 func (c *checker) earliestEnd(l *lease, at moment) (earliest int64) {
 	for _, renewal := range slices.Concat(l.grants, l.keepAlives) {
-		if renewal.op == nil || !renewal.precedes(at) || renewal.ttl > longTTL && at.op != nil && l.mayHaveOwner() {
+		// A long lease ends with its owner, unless it has keys. Keys can also belong to a later grant of the same ID.
+		mayBeAbandoned := renewal.ttl > longTTL && (at.op != nil || len(l.grants) > 1) && l.mayHaveOwner()
+		if renewal.op == nil || !renewal.precedes(at) || mayBeAbandoned {
 			continue
 		}
 		end := renewal.From + int64(float64(nanoseconds(renewal.ttl))/(1+c.Rho))

@@ -98,3 +98,21 @@ func TestLongLeaseWithoutKeysEndsWithItsOwner(t *testing.T) {
 		assert.Equal(t, c.wantsViolation, len(s.leaseAnomalies()) > 0, name)
 	}
 }
+
+// A long lease is missing after its owner was deleted, and its ID is granted again. The new lease expires with a key.
+func TestExpiryOfReusedIDIsNotChargedToAbandonedLease(t *testing.T) {
+	s := &sample{named: map[string]*Op{}}
+	s.add("", 10, 1, Request{Kind: Grant, Lease: 1, TTL: longTTL + 1}, Response{Lease: 1, TTL: longTTL + 1}).User = "u"
+	s.add("", 20, 1, Request{Kind: UserDelete, User: "u"}, Response{})
+	s.add("", 30, 1, Request{Kind: Grant, Lease: 1, TTL: 2}, Response{Lease: 1, TTL: 2})
+	s.add("", 40, 2, Request{Kind: Put, Span: Span{Key: "k"}, Lease: 1}, Response{})
+	mirror := s.add("", 0, 0, watchOf(allKeys, 2).Request, Response{})
+	mirror.Mirror = true
+	mirror.Messages = []Message{{At: 1, Revision: 1, Created: true}, {At: 3000 * milli, Revision: 3, Events: []Event{
+		{KV: KV{Key: "k", Create: 2, Mod: 2, Version: 1, Lease: 1}}, {KV: KV{Key: "k", Mod: 3}, Deleted: true},
+	}}}
+	assert.Empty(t, s.leaseAnomalies())
+
+	mirror.Messages[1].At = 1000 * milli
+	assert.Equal(t, []anomaly.Kind{anomaly.PrematureExpiry}, s.leaseAnomalies(), "the new lease must last for its own TTL")
+}
