@@ -52,7 +52,7 @@ snapshot-key-file: /etc/holdfast/backup.key
 #peer-crl-file: /etc/holdfast/ca.crl
 
 # Maximum size of the store. By default, and at most, it is what a majority of the voters can
-# hold: about a fifth of their memory. Use the same value on all members.
+# hold: about two fifths of their memory. Use the same value on all members.
 #quota-backend-bytes: 2GiB
 
 # Raft timing in milliseconds. Increase both values on a high-latency network.

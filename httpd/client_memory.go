@@ -20,7 +20,7 @@ import (
 // The data may use whatever idle connections and streams leave of the limit. They have their own limits, and are never
 // closed here.
 type clientMemory struct {
-	limit    uint64
+	limit    atomic.Int64
 	reserved atomic.Int64 // the memory of connections and streams
 	minRoom  int64        // what remains for data in any case
 
@@ -51,7 +51,9 @@ type sharedMemory struct {
 }
 
 func newClientMemory(limit uint64) *clientMemory {
-	return &clientMemory{limit: limit, byConn: map[*serverConn]*memoryUse{}, shared: map[*byte]*sharedMemory{}}
+	m := &clientMemory{byConn: map[*serverConn]*memoryUse{}, shared: map[*byte]*sharedMemory{}}
+	m.limit.Store(int64(limit))
+	return m
 }
 
 // verify recomputes the total and the reference counts from the connections. The caller must hold m.mu.
@@ -84,10 +86,7 @@ func (m *clientMemory) verify() error {
 }
 
 // room returns the part of the limit that is available for data.
-func (m *clientMemory) room() int64 { return max(int64(m.limit)-m.reserved.Load(), m.minRoom) }
-
-// used returns the part of the limit that is in use.
-func (m *clientMemory) used() uint64 { return uint64(int64(m.limit) - m.room() + m.total.Load()) }
+func (m *clientMemory) room() int64 { return max(m.limit.Load()-m.reserved.Load(), m.minRoom) }
 
 // delayPercent and rejectPercent are how full the room must be before the calls of the largest client wait, and before they
 // are rejected.
@@ -133,7 +132,7 @@ func (m *clientMemory) set(c *serverConn, bytes int, shared *byte, protectedUnti
 		}
 	}
 
-	for m.used() > m.limit {
+	for m.total.Load() > m.room() {
 		largest, _ := m.uses.Largest(client)
 		victim := nextToClose(largest)
 		victim.conn.untracked = true

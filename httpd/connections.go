@@ -99,7 +99,6 @@ func (s *connections) verify() error {
 
 // port holds the open connections of the client port or the ops port.
 type port struct {
-	limit int
 	// traffic divides the CPU time for network I/O. Each port has its own, so that health checks never wait for a turn
 	// behind the other requests of their host.
 	traffic *fair.Gate
@@ -107,6 +106,7 @@ type port struct {
 	pause sync.RWMutex
 
 	// These fields are guarded by connections.mu.
+	limit   int
 	conns   fair.Shares[*serverConn]
 	refused uint64 // connections that were rejected or evicted because of the limit
 }

@@ -125,6 +125,16 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	r.server.hijack(ctx, writeResponse, abandon)
 }
 
+// Disconnector returns a function that closes the request's connection, and thereby interrupts a blocked [Body.Write]. Any
+// goroutine may call it, even after the handler has returned.
+func (r *Request) Disconnector() func() {
+	conn := r.conn
+	if c, ok := conn.(*fasthttpConn); ok {
+		conn = c.serverConn // which does not wait for the client
+	}
+	return func() { _ = conn.Close() } // the client sees a broken connection in any case
+}
+
 // streamedBody adapts a Body to fasthttp.
 type streamedBody struct {
 	Body

@@ -79,7 +79,7 @@ func New(n *node.Node, cfg Config) *Server {
 	return s
 }
 
-// Limits returns the server's limits, with defaults filled in.
+// Limits returns Config.Limits, with defaults filled in.
 func (s *Server) Limits() Limits { return s.limits }
 
 // Log returns Config.Log.

@@ -61,7 +61,7 @@ type Stats struct {
 // Stats returns the current counters.
 func (s *Server) Stats() Stats {
 	stats := Stats{
-		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
+		Client:       PortStats{Requests: s.requests.load()},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
 		V3Streams:    s.openStreams.load(),
 		ClientMemory: s.clientMemory.load(),
@@ -83,6 +83,7 @@ func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stats.Client.Conns = s.clientPort.conns.Total()
+	stats.Client.ConnsLimit = s.clientPort.limit
 	stats.Client.ConnsRefused = s.clientPort.refused
 	stats.Ops.Conns = s.opsPort.conns.Total()
 	stats.Ops.ConnsRefused = s.opsPort.refused

@@ -13,11 +13,11 @@ const urgentStreamsDivisor = 16
 // openStreams limits the long-running calls, such as watch streams. It only rejects new ones, and never ends a call or
 // closes a connection: the clients behind a proxy cannot be verified, so one of them could have another one evicted.
 type openStreams struct {
-	limit    int
 	memory   *clientMemory
 	pressure *pressure
 
-	mu sync.Mutex
+	mu    sync.Mutex
+	limit int
 	// urgent is for the keepalives that common has rejected, so that watches cannot make leases expire.
 	common, urgent *fair.Pool
 	open, guests   int // the streams of all clients, and of fair.Guests
@@ -25,8 +25,19 @@ type openStreams struct {
 }
 
 func newOpenStreams(limit int, memory *clientMemory, p *pressure) *openStreams {
+	o := &openStreams{memory: memory, pressure: p, common: fair.NewPool(0), urgent: fair.NewPool(0)}
+	o.resize(limit)
+	return o
+}
+
+// resize changes the limit for new streams.
+func (o *openStreams) resize(limit int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	urgent := limit / urgentStreamsDivisor
-	return &openStreams{limit: limit, memory: memory, pressure: p, common: fair.NewPool(limit - urgent), urgent: fair.NewPool(urgent)}
+	o.limit = limit
+	o.common.Resize(limit - urgent)
+	o.urgent.Resize(urgent)
 }
 
 // add counts a new stream, and returns the pool to pass to remove. It returns nil if the stream must be rejected.

@@ -40,6 +40,9 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	if index <= s.appliedIndex {
 		return EntryResult{}, fmt.Errorf("apply: log index %d after %d: %w", index, s.appliedIndex, ErrMalformed)
 	}
+	if s.dropped {
+		return EntryResult{}, fmt.Errorf("apply: log index %d: the data has been dropped", index)
+	}
 	var buffer [64]decodedCommand // avoids an allocation for all but large batches
 	e, err := decodeEntry(entry, buffer[:])
 	if err != nil {
@@ -67,6 +70,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		// Every batch ends with the housekeeping that depends on cluster time.
 		s.expireLeasesAndLogins()
 		s.updateSettings()
+		s.abortOversizedRestore()
 		out.CompactedEarly = s.compactHistory()
 		out.Trimmed = s.v3.Keys.Trim()
 		// Hand over the events that the commands have collected in s.

@@ -42,26 +42,29 @@ const (
 	CodeAccessChanged Code = 1004
 	// CodeQuotaExceeded means that the store would grow beyond its quota. The command had no effect.
 	CodeQuotaExceeded Code = 1005
+	// CodeRestoreTooLarge means that the members lack the memory for both the store and the data of a restore.
+	CodeRestoreTooLarge Code = 1006
 )
 
 var messages = map[Code]string{
-	CodeKeyNotFound:    "Key not found",
-	CodeTestFailed:     "Compare failed",
-	CodeNotFile:        "Not a file",
-	CodeTooMany:        "Reached the max number of peers in the cluster",
-	CodeNotDir:         "Not a directory",
-	CodeNodeExist:      "Key already exists",
-	CodeRootReadOnly:   "Root is read only",
-	CodeDirNotEmpty:    "Directory not empty",
-	CodeMemberExists:   "Peer address has existed",
-	CodeUnauthorized:   "The request requires user authentication",
-	CodeInvalidField:   "Invalid field",
-	CodeEventCleared:   "The event in requested index is outdated and cleared",
-	CodeUnsafeChange:   "Unsafe membership change",
-	CodeRestoreRunning: "Another restore is in progress",
-	CodeRestoreEnded:   "The restore is no longer running",
-	CodeAccessChanged:  "Users or roles were modified concurrently",
-	CodeQuotaExceeded:  "Storage quota exceeded",
+	CodeKeyNotFound:     "Key not found",
+	CodeTestFailed:      "Compare failed",
+	CodeNotFile:         "Not a file",
+	CodeTooMany:         "Reached the max number of peers in the cluster",
+	CodeNotDir:          "Not a directory",
+	CodeNodeExist:       "Key already exists",
+	CodeRootReadOnly:    "Root is read only",
+	CodeDirNotEmpty:     "Directory not empty",
+	CodeMemberExists:    "Peer address has existed",
+	CodeUnauthorized:    "The request requires user authentication",
+	CodeInvalidField:    "Invalid field",
+	CodeEventCleared:    "The event in requested index is outdated and cleared",
+	CodeUnsafeChange:    "Unsafe membership change",
+	CodeRestoreRunning:  "Another restore is in progress",
+	CodeRestoreEnded:    "The restore is no longer running",
+	CodeAccessChanged:   "Users or roles were modified concurrently",
+	CodeQuotaExceeded:   "Storage quota exceeded",
+	CodeRestoreTooLarge: "Not enough memory for the restore",
 }
 
 // Message returns the error message for c. Codes that etcd defines use etcd's wording.

@@ -7,12 +7,16 @@ import (
 )
 
 // BuildFeatureLevel is the highest feature level whose commands this build can apply. Level 1 is the first release, and
-// includes every command so far. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
+// includes every command so far. Level 2 doubles what a member's memory can hold; see [Capacity.At]. A cluster is at level 0
+// until its first leader has proposed a [RaiseFeatureLevel].
 //
 // A member stops at an entry that it cannot decode. So a new operation needs a new level (see [RequiredLevel], and
 // "Adding a command" in CONTRIBUTING.md). The leader raises the cluster's level when all members report a build that
 // supports it.
-const BuildFeatureLevel = 1
+const BuildFeatureLevel = 2
+
+// LendingLevel is the feature level from which the keys may borrow the memory of clients and of a second copy of the data.
+const LendingLevel = 2
 
 // RequiredLevel returns the value that [State.ClusterFeatureLevel] must have reached before c is proposed. It is 0 for the
 // commands of the first release, and otherwise from 2 to [BuildFeatureLevel].

@@ -45,6 +45,7 @@ func TestFormatOfLimits(t *testing.T) {
 		"commands":         crossCommandLimits,
 		"nesting":          crossNestingLimits,
 		"random commands":  applyRandomCommands,
+		"lent memory":      crossLentMemory,
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := &pinnedLog{leader: newLeader(t)}
@@ -324,6 +325,40 @@ func (g *pinnedLog) overwrite(revisions, bytes int) {
 		g.advance(clustertime.Second)
 		g.add(g.revertLast())
 	}
+}
+
+func crossLentMemory(g *pinnedLog) {
+	forever := Retention{Time: 1e6 * clustertime.Second}
+	g.publish(MemberSettings{ID: 1, Retention: forever, HistoryEvents: 1000, Capacity: Capacity{Memory: 32 * mib, Disk: gib}}, false)
+	g.overwrite(600, 64*kib)
+	g.pin("level 1")
+	g.add(&RaiseFeatureLevel{Level: 2, Lineage: Lineage{1}})
+	g.overwrite(100, 64*kib)
+	g.addEach(100, 1, func(i int) Command { return set("/k", filler(64*kib, i)) })
+	g.pin("level 2")
+
+	source := New()
+	for i := range 5 {
+		require.NoError(g.t, source.v3.Keys.Load(&mvcc.KeyValue{Key: fmt.Sprint(i), Value: filler(8*mib, i), Create: 1, Mod: 1, Version: 1}))
+	}
+	commands := restoreCommands(g.t, "stalled", source, Swap{})
+	g.addEach(len(commands)-1, 1, func(i int) Command { return commands[i] })
+	g.pin("the history yields to a restore")
+	g.addEach(3, 1, func(i int) Command { return put(fmt.Sprint(i), filler(8*mib, 0), 0) })
+	g.add(commands[len(commands)-1])
+	g.pin("the store outgrows a restore")
+	g.restore(source, Swap{})
+	g.pin("a restore that does not fit")
+	g.add(&SetQuota{Bytes: 65 * mib})
+	g.restore(source, Swap{})
+	g.pin("a restore within a quota above the memory")
+
+	g.add(&SetQuota{})
+	g.overwrite(200, 64*kib)
+	g.pin("store above the base")
+	g.publish(MemberSettings{ID: 1, Retention: forever, Capacity: Capacity{Memory: gib, Disk: 60 * mib}}, false)
+	g.overwrite(600, 64*kib)
+	g.pin("quota limited by the disk")
 }
 
 func crossV3HistoryLimit(g *pinnedLog) {

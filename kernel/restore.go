@@ -35,6 +35,7 @@ type staging struct {
 	id     string
 	chunks uint64            // chunks applied so far
 	sum    [sha256.Size]byte // running checksum of the chunks; see nextSum
+	bytes  int64             // what the staged data would count against the quota
 	// touched is the cluster time of the last chunk.
 	touched clustertime.Time
 	// secrets are append-only, because snapshots share them.
@@ -59,7 +60,7 @@ func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 }
 
 // StageChunk adds records to the staging area of a restore. A [Stager] creates these commands. An invalid chunk
-// (CodeInvalidField) or one that exceeds the quota (CodeQuotaExceeded) aborts the restore. The command also fails with
+// (CodeInvalidField) or one that fails [Usage.CheckRestore] aborts the restore. The command also fails with
 // CodeRestoreRunning during another restore, and with CodeRestoreEnded if this one is no longer in progress.
 type StageChunk struct {
 	Authorization
@@ -106,9 +107,9 @@ func (k *StageChunk) apply(s *State) Result {
 	if err := staged.load([]byte(k.Records)); err != nil {
 		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
-	// The data to be replaced is not known until the commit, so check only the size of the staged data.
-	if quota := s.settings.QuotaBytes; quota != 0 && staged.size() > quota {
-		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
+	staged.updateSize()
+	if failure := s.Usage().CheckRestore(staged.bytes); failure != nil {
+		return Result{Err: failure}
 	}
 
 	staged.chunks++
@@ -117,9 +118,20 @@ func (k *StageChunk) apply(s *State) Result {
 	return Result{}
 }
 
-// size returns how many bytes the staged data would count against the quota.
-func (st *staging) size() int64 {
-	return st.nodes.Tree.Size() + st.v3.size() + secretsSize(st.secrets) + st.access.Size()
+// updateSize recomputes st.bytes. It must be called after the staged data has changed.
+func (st *staging) updateSize() {
+	st.bytes = st.nodes.Tree.Size() + st.v3.size() + secretsSize(st.secrets) + st.access.Size()
+}
+
+// abortOversizedRestore runs at the end of each entry. It aborts a restore that no longer fits in memory because the store
+// has grown, so that a stalled restore cannot exhaust the members.
+func (s *State) abortOversizedRestore() {
+	if s.staging == nil {
+		return
+	}
+	if failure := s.Usage().CheckRestore(s.staging.bytes); failure != nil && failure.Code == CodeRestoreTooLarge {
+		s.staging = nil
+	}
 }
 
 // load adds the records of a chunk to the staged data, and the chunk to the running checksum.

@@ -13,7 +13,7 @@ import (
 // reserve and within 256 MiB.
 //
 // The history may use its reserve, which is an eighth of [Usage.Budget], and the part of the budget that the store leaves
-// free. Beyond that, it is compacted early, regardless of the retention.
+// free, as far as that borrows no memory. Beyond that, it is compacted early, regardless of the retention.
 type Retention struct {
 	// Time is how long a revision remains readable after a later one was created.
 	Time clustertime.Time
@@ -44,7 +44,11 @@ func v3HistoryReserve(budget int64) int64 {
 
 // V3HistoryLimit returns the size in bytes beyond which the v3 history is compacted early.
 func (u Usage) V3HistoryLimit() int64 {
-	return v3HistoryReserve(u.Budget()) + max(u.Budget()-u.Size, 0)
+	shared := u.baseBudget()
+	if u.Memory != 0 {
+		shared = min(shared, u.Memory-u.Staged) // the history yields to a restore that borrows memory
+	}
+	return v3HistoryReserve(u.Budget()) + max(shared-u.Size, 0)
 }
 
 // oldestRetained returns the oldest revision that the retention of any member covers at a cluster time.

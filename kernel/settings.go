@@ -16,7 +16,7 @@ import (
 type MemberSettings struct {
 	// ID is the member ID.
 	ID uint64
-	// Capacity is what the member can hold. Both fields are from MinQuotaBytes to MaxQuotaBytes.
+	// Capacity is what the member can hold; see [Capacity.At]. Both fields are from MinQuotaBytes to MaxQuotaBytes.
 	Capacity Capacity
 	// QuotaBytes is the member's quota flag, in the same range.
 	QuotaBytes int64
@@ -47,6 +47,8 @@ type Settings struct {
 	HistoryEvents int
 	// CapacityBytes is what a majority of the voters can hold. It is 0 until a voter has published its settings.
 	CapacityBytes int64
+	// MemoryBytes is like CapacityBytes, but disregards the disks. It is 0 below [LendingLevel].
+	MemoryBytes int64
 	// QuotaOverride is the value of the last [SetQuota], or 0.
 	QuotaOverride int64
 	// QuotaBytes limits Usage.Size. It is QuotaOverride if that is set, and otherwise CapacityBytes, up to the largest
@@ -60,11 +62,15 @@ const (
 	SettingQuota         = "quota-backend-bytes"
 )
 
+// usage returns the limits of an empty store.
+func (s Settings) usage() Usage {
+	return Usage{Quota: s.QuotaBytes, Capacity: s.CapacityBytes, Memory: s.MemoryBytes}
+}
+
 // historyLimits returns the limits of the event history. Its size is unlimited if there is no quota.
 func (s Settings) historyLimits() tree.HistoryLimits {
 	limits := tree.HistoryLimits{Events: s.HistoryEvents}
-	usage := Usage{Quota: s.QuotaBytes, Capacity: s.CapacityBytes}
-	if budget := usage.Budget(); budget != 0 {
+	if budget := s.usage().baseBudget(); budget != 0 {
 		limits.Bytes = max(budget/historyDivisor, MinHistoryBytes)
 	}
 	return limits
@@ -73,8 +79,11 @@ func (s Settings) historyLimits() tree.HistoryLimits {
 // updateSettings runs at the end of each entry, and derives the cluster's settings from those of the members.
 func (s *State) updateSettings() {
 	next := s.settings
-	capacity, flag := s.cluster.quotaOfVoters()
+	capacity, memory, flag := s.cluster.quotaOfVoters(s.level)
 	next.CapacityBytes = capacity
+	if s.level >= LendingLevel {
+		next.MemoryBytes = memory
+	}
 	next.QuotaBytes = cmp.Or(next.QuotaOverride, min(capacity, flag))
 	if published := s.cluster.settings; len(published) > 0 {
 		next.HistoryEvents = 0

@@ -200,7 +200,11 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = appendNumbers(b, s.settings.QuotaBytes, s.settings.QuotaOverride, s.settings.CapacityBytes)
 	b = binary.AppendUvarint(b, uint64(s.level))
 	b = append(b, s.lineage[:]...)
-	return wire.AppendString(b, s.version)
+	b = wire.AppendString(b, s.version)
+	if s.level >= LendingLevel {
+		b = appendNumbers(b, s.settings.MemoryBytes)
+	}
+	return b
 }
 
 // WriteTo implements [io.WriterTo]. It buffers one block at a time, and is safe to call while the state changes. The

@@ -14,8 +14,10 @@ import (
 
 // LoadSnapshot reads a snapshot into a new state. The error wraps the error of r, ErrNewerVersion, or ErrMalformed
 // (with the offset) if the snapshot is incomplete or corrupt.
-func LoadSnapshot(r io.Reader) (*State, error) {
-	l := newLoader()
+func LoadSnapshot(r io.Reader) (*State, error) { return newLoader().state(r) }
+
+// state reads a snapshot, and returns its state.
+func (l *loader) state(r io.Reader) (*State, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", err)
 	}
@@ -23,6 +25,9 @@ func LoadSnapshot(r io.Reader) (*State, error) {
 	l.s.v3 = l.v3.finish()
 	l.s.repack()
 	l.s.updateOtherSize()
+	if l.s.staging != nil {
+		l.s.staging.updateSize()
+	}
 	return l.s, nil
 }
 
@@ -48,6 +53,9 @@ type loader struct {
 	info *SnapshotInfo
 	// visit, if not nil, is called with each record that a restore stages.
 	visit func(record []byte) error
+	// room and makeRoom are as in LoadSnapshotWithin. makeRoom may be nil.
+	room     int64
+	makeRoom func()
 }
 
 func newLoader() *loader {
@@ -71,6 +79,7 @@ func (l *loader) read(r io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("block at byte %d: %w", blocks.start, err)
 		}
+		l.checkRoom()
 	}
 	return blocks.expectEOF()
 }
@@ -180,6 +189,9 @@ func (l *loader) loadState(r *wire.Reader) {
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
 	s.version = r.String(MaxNameBytes)
+	if level >= LendingLevel && level <= BuildFeatureLevel {
+		s.settings.MemoryBytes = readQuota(r)
+	}
 
 	switch {
 	case r.Err == nil && level > BuildFeatureLevel:

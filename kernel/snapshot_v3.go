@@ -208,6 +208,8 @@ type v3Loader struct {
 	history *mvcc.HistoryLoader
 	// loadedBytes is the size of the keys and leases as the quota counts it, even if they are not kept.
 	loadedBytes int64
+	// historyBytes estimates the size of the history.
+	historyBytes int64
 }
 
 func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
@@ -243,6 +245,7 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 		}
 	case v3Change:
 		change := readChange(r, &l.authors)
+		l.historyBytes += max(change.Prev.Size(), mvcc.CreationBytes)
 		if r.Err == nil && keep {
 			err = l.addChange(change)
 		}

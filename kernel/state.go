@@ -41,6 +41,8 @@ type State struct {
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
+	dropped bool // see DropData
+
 	stats    Stats
 	events   []*tree.Event  // events of the entry being applied
 	changes  []mvcc.Event   // its v3 events
@@ -127,7 +129,12 @@ func (s *State) Stats() Stats { return s.stats }
 
 // Usage returns the size of the store and its quota in O(1).
 func (s *State) Usage() Usage {
-	return Usage{Size: s.tree.Size() + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes, Capacity: s.settings.CapacityBytes}
+	usage := s.settings.usage()
+	usage.Size = s.tree.Size() + s.v3.size() + s.otherSize
+	if s.staging != nil {
+		usage.Staged = s.staging.bytes
+	}
+	return usage
 }
 
 // updateOtherSize recomputes otherSize. It must be called after secrets, users, roles or tokens have changed.

@@ -45,6 +45,8 @@ type View struct {
 	MemberSettings []MemberSettings
 	Settings       Settings
 	Usage          Usage
+	// DataDropped reports that the keys and leases are missing, and must not be read; see [State.DropData].
+	DataDropped bool
 
 	removed []uint64
 }
@@ -73,6 +75,7 @@ func (s *State) View() *View {
 		MemberSettings: s.cluster.settings,
 		Settings:       s.settings,
 		Usage:          s.Usage(),
+		DataDropped:    s.dropped,
 		V3:             s.v3.view(),
 	}
 }

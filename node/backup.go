@@ -18,7 +18,10 @@ const restoreRetryPause = time.Second
 // BackupTables writes a backup of some or all tables, and returns when it is complete. See [tables.Creator.Create].
 func (m *Member) BackupTables(ctx context.Context, c Caller, req tables.Request) (*tables.Result, error) {
 	store := m.tableStore(m.node.proposer(c))
-	result, err := m.backups.Create(ctx, m.backupWriterID(), req, store.View)
+	held, release := m.replica.HoldState(ctx)
+	defer release()
+	result, err := m.backups.Create(held, m.backupWriterID(), req, store.View)
+	err = replica.HoldError(held, err)
 	if err == nil && result.Status == tables.Completed && !result.OmitsKeys {
 		if err := schedule.TableBackup.RecordSuccess(ctx, m.replica, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
@@ -52,7 +55,10 @@ func (m *Member) ListBackups(ctx context.Context, location string) (*tables.List
 func (m *Member) RestoreTables(
 	ctx context.Context, c Caller, req tables.RestoreRequest,
 ) (*tables.RestoreResult, error) {
-	return m.restores.Start(ctx, req, m.tableStore(m.node.proposer(c)))
+	held, release := m.replica.HoldState(ctx) // the backup is compared with one version of the store
+	defer release()
+	result, err := m.restores.Start(held, req, m.tableStore(m.node.proposer(c)))
+	return result, replica.HoldError(held, err)
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.

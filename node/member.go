@@ -209,8 +209,8 @@ func (m *Member) TransportStats() (raftrpc.Stats, []raftrpc.PeerStats) {
 func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
 
 // StateHash hashes the stored data, and returns the history hash of that state. Its cost grows with the size of the
-// store.
-func (m *Member) StateHash() (string, health.HistoryHash) { return m.replica.StateHash() }
+// store. It may return ErrNotReady while the member installs a snapshot.
+func (m *Member) StateHash() (string, health.HistoryHash, error) { return m.replica.StateHash() }
 
 // HistoryHash returns the history hash at a recent command entry, or the latest hash if index is 0. It returns false if
 // no hash is retained for index.

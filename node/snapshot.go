@@ -15,6 +15,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/backup/archive"
+	"holdfast/node/health"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
 	"holdfast/wal/durable"
@@ -36,15 +37,21 @@ type Snapshot struct {
 	*replica.ExportedSnapshot
 	meta    archive.Meta
 	stopped <-chan struct{}
+	held    context.Context // see replica.Replica.HoldState
 	release func()
 }
 
 // Snapshot returns a snapshot of the member's state, which the caller must close. since is the minimum log index: pass
 // the result of [Member.Sync] or [Member.Linearizable], or 0 to accept stale state even if there is no leader.
 func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
-	release, ok := m.downloads.acquire()
+	releaseSlot, ok := m.downloads.acquire()
 	if !ok {
 		return nil, ErrTooManySnapshots
+	}
+	held, releaseState := m.replica.HoldState(context.Background())
+	release := func() {
+		releaseState()
+		releaseSlot()
 	}
 	state, err := m.replica.ExportSnapshot(since)
 	if err == nil { // check against the snapshot, which may include unapplied permission changes
@@ -60,6 +67,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
 		stopped:          m.Stopped(),
+		held:             held,
 		release: sync.OnceFunc(func() {
 			m.downloadTime.ObserveDuration(time.Since(opened))
 			release()
@@ -68,6 +76,21 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	s.meta.Committed = state.Committed
 	return s, nil
 }
+
+// OnLowMemory arranges for abort to be called in its own goroutine if the member needs the snapshot's memory. abort must make
+// the snapshot's user close it, typically by closing the connection to which it is being written.
+func (s *Snapshot) OnLowMemory(abort func()) {
+	held := s.held
+	context.AfterFunc(held, func() {
+		if errors.Is(context.Cause(held), replica.ErrLowMemory) {
+			abort()
+		}
+	})
+}
+
+// ShedCopies is for a process that has exceeded its memory limit by excess bytes. It aborts the downloads and backups whose
+// old versions of the keys may account for that, and reports whether there were any.
+func (m *Member) ShedCopies(excess int64) bool { return m.replica.ShedCopies(excess) }
 
 // WriteArchive writes the state in the format of package archive. It fails if the member stops in the meantime.
 func (s *Snapshot) WriteArchive(w io.Writer) error {
@@ -137,7 +160,7 @@ func (r *Restore) Permitted() bool {
 
 // Run replaces the contents of the store with an archive. It saves and verifies the whole archive before it changes
 // anything. The error may wrap ErrNoSpace, [archive.ErrDamaged], kernel.ErrNewerVersion or a read error. An archive
-// that exceeds the quota is rejected with a [kernel.Error] as soon as that much has been staged.
+// that exceeds the quota or the members' memory is rejected with a [kernel.Error].
 func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	m := r.member
 	began := time.Now()
@@ -171,7 +194,7 @@ func (r *Restore) requester() string {
 
 // restoreFile verifies the archive in file, and replaces the contents of the store with it. requester is for display.
 func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, requester string, file *os.File) (archive.Meta, error) {
-	meta, _, err := archive.Verify(file)
+	meta, info, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
 	}
@@ -184,6 +207,9 @@ func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, request
 	}
 	restoreID := rand.Text()
 	stage := func(stager *kernel.Stager) (kernel.Swap, error) {
+		if failure := health.CheckRestore(m.Usage(), info.Size); failure != nil {
+			return kernel.Swap{}, failure
+		}
 		swap, err := stageArchive(stager, file)
 		swap.Source = fmt.Sprintf("by %s from snapshot %.64s of %s", requester, meta.ID, meta.Time.UTC().Format(time.RFC3339))
 		return swap, err

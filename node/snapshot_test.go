@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/bubble"
 	"holdfast/internal/clustertest"
+	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/bootstrap"
@@ -43,6 +44,42 @@ func TestRestoreQuotaCountsKeysButNotHistory(t *testing.T) {
 		}
 		require.NoError(t, putAndRestore("a", "a", "a", "a"))
 		require.ErrorContains(t, putAndRestore("b", "c"), "the restored data is larger than the quota")
+	})
+}
+
+func TestRestoreThatDoesNotFitInMemoryIsRejectedInAdvance(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const valueBytes = 100_000
+		c := clustertest.New(t, clustertest.Config{})
+		c.Nodes[0].Config.Capacity = kernel.Capacity{Memory: 5 * valueBytes, Disk: kernel.MaxQuotaBytes}
+		c.Start()
+		m := c.Nodes[0].Member()
+		require.EqualValues(t, 10*valueBytes, m.Usage().Quota, "a new cluster starts with the whole quota")
+		do := func(op mvcc.Op) {
+			_, err := m.V3(node.Embedder()).Do(t.Context(), op, false /* serializable */)
+			require.NoError(t, err)
+		}
+		for i := range 8 {
+			do(&mvcc.Put{Key: strconv.Itoa(i), Value: strings.Repeat("v", valueBytes)})
+		}
+		snapshot, err := m.Snapshot(node.Embedder(), 0)
+		require.NoError(t, err)
+		defer snapshot.Close()
+		var archive bytes.Buffer
+		require.NoError(t, snapshot.WriteArchive(&archive))
+		restore, err := m.BeginRestore(node.Embedder())
+		require.NoError(t, err)
+		defer restore.Close()
+
+		before := m.Applied().AppliedIndex
+		err = restore.Run(t.Context(), bytes.NewReader(archive.Bytes()))
+		require.ErrorContains(t, err, "give each member 128 MiB of memory, delete 588 KiB of keys first")
+		require.Equal(t, node.Rejected, node.OutcomeOf(err))
+		require.Equal(t, before, m.Applied().AppliedIndex)
+
+		do(&mvcc.Delete{Span: mvcc.Span{Key: "0", End: "7"}})
+		require.NoError(t, restore.Run(t.Context(), &archive))
+		require.Equal(t, 8, m.Applied().V3.Keys.Len())
 	})
 }
 

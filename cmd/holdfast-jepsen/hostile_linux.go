@@ -32,6 +32,7 @@ anonymous/flooding/KV. They also run against etcd 3.7, if the executable is name
 			program.Text("only", "", "run only the rows whose names match `REGEXP`"),
 			program.Duration("time", 2*time.Second, 100*time.Millisecond, time.Hour, "`DURATION` of the attack in each row"),
 			program.Int("memory", 512, 0, 1<<20, "memory limit of the member in each row, in `MIB`; requires root unless 0"),
+			program.Int("store", 0, 0, 1<<20, "fill the store to this many `MIB` before each attack"),
 		},
 		Do: runHostile,
 	}.Command()
@@ -65,12 +66,13 @@ func serverAPI() hostile.API {
 
 func runRows(ctx context.Context, r *experiment.Run, rows []hostile.Row) error {
 	results, err := hostile.RunTable(ctx, hostile.TableConfig{
-		Program:  r.Program,
-		Dir:      r.Dir,
-		Rows:     rows,
-		Duration: r.Duration("time"),
-		Memory:   int64(r.Int("memory")) << 20,
-		Progress: r.Progress,
+		Program:    r.Program,
+		Dir:        r.Dir,
+		Rows:       rows,
+		Duration:   r.Duration("time"),
+		Memory:     int64(r.Int("memory")) << 20,
+		StoreBytes: int64(r.Int("store")) << 20,
+		Progress:   r.Progress,
 	})
 	failed := 0
 	for _, result := range results {

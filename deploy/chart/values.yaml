@@ -11,7 +11,7 @@ imagePullSecrets: []
 # The number of members: 3, 5 or 7. Read "Scaling" in the guide before you lower it.
 replicaCount: 3
 
-# The storage quota is about one fifth of the memory limit.
+# The storage quota is about two fifths of the memory limit, and at most a tenth of the volume.
 resources:
   requests:
     cpu: 250m

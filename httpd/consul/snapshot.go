@@ -71,6 +71,7 @@ func downloadSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
 		return
 	}
 
+	snapshot.OnLowMemory(r.Disconnector())
 	contents := snapshot.Contents()
 	header := &ctx.Response.Header
 	header.SetContentType("application/x-gzip")
@@ -130,6 +131,8 @@ func restoreStatus(member *node.Member, err error) (status int, text string) {
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; holdfast snapshot inspect shows its size; %s",
 			rejected.Cause, unchanged, health.QuotaAdvice(member.Applied()))
+	case isRejected && rejected.Code == kernel.CodeRestoreTooLarge:
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s", rejected.Cause, unchanged)
 	case isRejected && rejected.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)
 	case isRejected:

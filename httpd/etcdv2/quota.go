@@ -32,10 +32,12 @@ const (
 type Quota struct {
 	SizeBytes  int64 `json:"size_bytes"`
 	QuotaBytes int64 `json:"quota_bytes"`
-	// V3HistoryBytes is the size of the v3 history, which may use the free part of the quota.
+	// V3HistoryBytes is the size of the v3 history, which may use some of the free part of the quota.
 	V3HistoryBytes int64 `json:"v3_history_bytes,omitempty"`
 	// CapacityBytes is what a majority of the voters can hold.
 	CapacityBytes int64 `json:"capacity_bytes"`
+	// MemoryBytes is like CapacityBytes, but disregards the disks. It is omitted at feature level 1.
+	MemoryBytes int64 `json:"memory_capacity_bytes,omitempty"`
 	// Source describes what determines the quota, and Advice how to raise it. Both are text for the operator.
 	Source string `json:"source"`
 	Advice string `json:"advice"`
@@ -48,6 +50,7 @@ func quotaOf(view *kernel.View) Quota {
 		QuotaBytes:     view.Usage.Quota,
 		V3HistoryBytes: history.Size(),
 		CapacityBytes:  view.Usage.Capacity,
+		MemoryBytes:    view.Usage.Memory,
 		Source:         health.QuotaSource(view),
 		Advice:         health.QuotaAdvice(view),
 	}

@@ -2517,6 +2517,7 @@ components:
         quota_bytes: {type: integer, format: int64}
         v3_history_bytes: {type: integer, format: int64}
         capacity_bytes: {type: integer, format: int64, description: What a majority of the voters can hold.}
+        memory_capacity_bytes: {type: integer, format: int64, description: "What their memory can hold, regardless of their disks."}
         source: {type: string, description: What determines the quota.}
         advice: {type: string, description: How to raise the quota.}
     Usage:
@@ -2527,6 +2528,7 @@ components:
         quota_bytes: {type: integer, format: int64}
         v3_history_bytes: {type: integer, format: int64}
         capacity_bytes: {type: integer, format: int64, description: What a majority of the voters can hold.}
+        memory_capacity_bytes: {type: integer, format: int64, description: "What their memory can hold, regardless of their disks."}
         source: {type: string, description: What determines the quota.}
         advice: {type: string, description: How to raise the quota.}
         total: {$ref: "#/components/schemas/UsageEntry"}

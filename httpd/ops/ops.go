@@ -152,7 +152,11 @@ func (h handler) sendCurrentHashes(ctx *fasthttp.RequestCtx, r *httpd.Request, a
 	}
 	began := time.Now()
 	defer func() { time.AfterFunc(hashPauseFactor*time.Since(began), h.stateHashes.Release) }()
-	stateHash, history := r.Member.StateHash()
+	stateHash, history, err := r.Member.StateHash()
+	if err != nil {
+		sendMessage(ctx, fasthttp.StatusServiceUnavailable, err.Error())
+		return
+	}
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","state_hash":%q,"applied":%d}`+"\n",
 		history.Index, history.Hash, stateHash, max(applied, history.Index)))

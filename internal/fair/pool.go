@@ -66,5 +66,11 @@ func (p *Pool) add(c Client, amount int) {
 	p.byOwner.add(ownerOf(c), amount)
 }
 
+// Resize changes the capacity. Clients keep what they hold, even if that exceeds it.
+func (p *Pool) Resize(capacity int) {
+	p.free += capacity - p.capacity
+	p.capacity = capacity
+}
+
 // Load returns the amount that all clients hold, and the amount that is free.
 func (p *Pool) Load() (held, free int) { return p.capacity - p.free, p.free }

@@ -247,12 +247,13 @@ func readUsage(ctx context.Context, c *client.Client) (_ kernel.Usage, historyBy
 		Size     int64 `json:"size_bytes"`
 		Quota    int64 `json:"quota_bytes"`
 		Capacity int64 `json:"capacity_bytes"`
+		Memory   int64 `json:"memory_capacity_bytes"`
 		History  int64 `json:"v3_history_bytes"`
 	}
 	if err := json.Unmarshal(response.Body, &quota); err != nil {
 		return kernel.Usage{}, 0, fmt.Errorf("read the quota: %w", err)
 	}
-	return kernel.Usage{Size: quota.Size, Quota: quota.Quota, Capacity: quota.Capacity}, quota.History, nil
+	return kernel.Usage{Size: quota.Size, Quota: quota.Quota, Capacity: quota.Capacity, Memory: quota.Memory}, quota.History, nil
 }
 
 // accessError adds ErrNoV2Access or ErrNoV3Access to an error that has this meaning.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -35,7 +36,7 @@ const (
 	bystanderLease = 5
 )
 
-// The data. It takes about a third of the default quota of a member with 512 MiB of memory.
+// The data. It takes about a tenth of the default quota of a member with 512 MiB of memory.
 const (
 	smallKeys      = 8000
 	largeKeys      = 8 // of each kind: with a large value, and with a long name
@@ -61,8 +62,8 @@ func connectGRPC(local net.IP, address string) (*grpc.ClientConn, error) {
 }
 
 // populate writes the data and creates the users on a new member, and enables authentication. It returns a token for
-// each user. v2 reports whether the member has the v2 API.
-func populate(ctx context.Context, address string, v2 bool) (tokens map[string]string, err error) {
+// each user. v2 reports whether the member has the v2 API. storeBytes is as in [TableConfig].
+func populate(ctx context.Context, address string, v2 bool, storeBytes int64) (tokens map[string]string, err error) {
 	channel, err := connectGRPC(nil, address)
 	if err != nil {
 		return nil, err
@@ -70,6 +71,9 @@ func populate(ctx context.Context, address string, v2 bool) (tokens map[string]s
 	defer channel.Close()
 	if err := writeV3Data(ctx, channel); err != nil {
 		return nil, fmt.Errorf("write v3 data: %w", err)
+	}
+	if err := fill(ctx, channel, storeBytes); err != nil {
+		return nil, fmt.Errorf("fill the store: %w", err)
 	}
 	auth := pb.NewAuthClient(channel)
 	for _, name := range []string{"root", attackerUser, bystanderUser} {
@@ -125,6 +129,30 @@ func writeV3Data(ctx context.Context, channel *grpc.ClientConn) error {
 	}
 	for ops := range slices.Chunk(small, maxTxnOps) {
 		if _, err := kv.Txn(ctx, &pb.TxnRequest{Success: ops}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill adds values that do not compress until the store has the given size. It then overwrites an eighth of them, so that the
+// history has used up its reserve.
+func fill(ctx context.Context, channel *grpc.ClientConn, storeBytes int64) error {
+	const valueSize, overhead = 5000, 180
+	status, err := pb.NewMaintenanceClient(channel).Status(ctx, &pb.StatusRequest{})
+	if err != nil {
+		return err
+	}
+	count := int(max(storeBytes-status.DbSize, 0) / (valueSize + overhead))
+	random := rand.NewChaCha8([32]byte{})
+	for first, total := 0, count+count/8; first < total; first += maxTxnOps {
+		var ops []*pb.RequestOp
+		for i := first; i < min(first+maxTxnOps, first+count, total); i++ {
+			value := make([]byte, valueSize)
+			_, _ = random.Read(value) // never fails
+			ops = append(ops, putOp(fmt.Sprint("low/objects/", i%count), value))
+		}
+		if _, err := pb.NewKVClient(channel).Txn(ctx, &pb.TxnRequest{Success: ops}); err != nil {
 			return err
 		}
 	}

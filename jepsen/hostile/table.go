@@ -79,6 +79,8 @@ type TableConfig struct {
 	Duration time.Duration
 	// Memory is the limit of the member's cgroup in bytes. If it is zero, no cgroup is used.
 	Memory int64
+	// StoreBytes is the size to which the store is filled before the attack, if the usual data is smaller.
+	StoreBytes int64
 	// Progress receives a line for each row.
 	Progress io.Writer
 }
@@ -167,7 +169,7 @@ func (r *RowResult) run(ctx context.Context, config TableConfig) (err error) {
 		}
 		err = errors.Join(err, os.RemoveAll(member.DataDir))
 	}()
-	tokens, err := populate(starting, hostPort(member.ClientURL), !program.V3)
+	tokens, err := populate(starting, hostPort(member.ClientURL), !program.V3, config.StoreBytes)
 	if err != nil {
 		return err
 	}

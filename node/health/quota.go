@@ -29,11 +29,12 @@ const (
 // Resources returns all resources.
 func Resources() []Resource { return []Resource{Memory, Disk} }
 
-func (r Resource) capacity(m *kernel.MemberSettings) int64 {
+func (r Resource) capacity(view *kernel.View, m *kernel.MemberSettings) int64 {
+	capacity := m.Capacity.At(view.FeatureLevel)
 	if r == Memory {
-		return m.Capacity.Memory
+		return capacity.Memory
 	}
-	return m.Capacity.Disk
+	return capacity.Disk
 }
 
 // amount names what the operator must increase. Freeing disk space does not raise a capacity.
@@ -68,7 +69,7 @@ func Shortages(view *kernel.View) (list []Shortage) {
 	for i := range view.MemberSettings {
 		m := &view.MemberSettings[i]
 		for _, resource := range Resources() {
-			capacity := resource.capacity(m)
+			capacity := resource.capacity(view, m)
 			if holdsMostOf(capacity, max(usage.Quota, usage.Size)) {
 				continue
 			}
@@ -82,7 +83,7 @@ func Shortages(view *kernel.View) (list []Shortage) {
 				Resource:  resource,
 				Capacity:  capacity,
 				Urgent:    NearlyFull(used, capacity),
-				safeQuota: min(m.Capacity.Bytes(), cmp.Or(usage.Capacity, capacity)),
+				safeQuota: min(m.Capacity.At(view.FeatureLevel).Bytes(), cmp.Or(usage.Capacity, capacity)),
 			})
 		}
 	}
@@ -132,7 +133,7 @@ func resourcesBelow(view *kernel.View, bytes int64) string {
 		var names []string
 		for i := range view.MemberSettings {
 			m := &view.MemberSettings[i]
-			if isVoter(view, m.ID) && resource.capacity(m) < bytes {
+			if isVoter(view, m.ID) && resource.capacity(view, m) < bytes {
 				names = append(names, nameOf(view, m.ID))
 			}
 		}
@@ -160,7 +161,11 @@ func QuotaSource(view *kernel.View) string {
 	case view.Usage.Quota < view.Usage.Capacity:
 		return "set by --" + kernel.SettingQuota
 	}
-	return "limited by " + limitingResources(view)
+	source := "limited by " + limitingResources(view)
+	if view.FeatureLevel < kernel.LendingLevel {
+		source += "; the same memory holds twice as much once all members are up and run 0.2.0 or later"
+	}
+	return source
 }
 
 // QuotaAdvice describes how to raise the quota, as an imperative clause.
@@ -190,8 +195,11 @@ func enlargeVoters(view *kernel.View) string {
 // EarlyCompactionWarning describes the problem that the v3 history has reached its limit, and the remedy.
 func EarlyCompactionWarning(view *kernel.View) string {
 	advice := raiseWithinCapacity(view)
-	if usage := view.Usage; usage.Capacity != 0 && usage.Capacity <= usage.Quota { // a larger quota would not help
+	switch usage := view.Usage; { // a larger quota may not help
+	case usage.Capacity != 0 && usage.Capacity <= usage.Quota:
 		advice = enlargeVoters(view)
+	case usage.Memory != 0 && usage.Memory/2 <= usage.Quota:
+		advice = "increase the memory of the voters (which takes effect at a restart)"
 	}
 	return "the v3 history is compacted before the end of its retention: it has reached its size limit, " +
 		"so lists and resumed watches may fail; write less, or " + advice

@@ -23,7 +23,11 @@ func checkQuota(a node.AppliedState) error {
 	allowed := func(quota int64) bool {
 		holders := 0
 		for _, m := range voters {
-			if quota <= m.Capacity.Memory && quota <= m.Capacity.Disk {
+			memory := m.Capacity.Memory
+			if a.State.ClusterFeatureLevel() >= 2 {
+				memory = min(2*memory, kernel.MaxQuotaBytes)
+			}
+			if quota <= memory && quota <= m.Capacity.Disk {
 				holders++
 			}
 		}

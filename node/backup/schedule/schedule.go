@@ -483,6 +483,8 @@ func (s *Schedule) saveOnce(ctx context.Context, index kernel.LogIndex, kind rep
 	if err := s.fitsExtraSnapshot(kind); err != nil {
 		return saved, err
 	}
+	held, release := s.replica.HoldState(ctx)
+	defer release()
 	level := s.replica.FeatureLevel() // read first, so that the snapshot is at least as new
 	// Index 0 would accept entries that are not committed.
 	state, err := s.replica.ExportSnapshot(max(index, 1))
@@ -497,10 +499,11 @@ func (s *Schedule) saveOnce(ctx context.Context, index kernel.LogIndex, kind rep
 	}
 	name := saved.Name()
 	defer s.uploader.refresh() // also after an error, because the uploader may have listed a file that is removed again
-	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }
-	if err := s.create(ctx, storage, found, saved, write); err != nil {
-		return saved, err
+	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, held.Done()) }
+	if err := s.create(held, storage, found, saved, write); err != nil {
+		return saved, replica.HoldError(held, err)
 	}
+	release()
 	if saved.Bytes, err = verify(ctx, storage, saved); err != nil {
 		return saved, errors.Join(err, storage.Remove(ctx, name))
 	}

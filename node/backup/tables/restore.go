@@ -273,6 +273,9 @@ func (r *Restorer) checkFiles(
 				"table %s: %s; nothing was changed; delete keys, or %s",
 				t.Name, exceeded.Cause, health.QuotaAdvice(view))
 		}
+		if exceeded := health.CheckRestore(usage, stagedBytes); exceeded != nil {
+			return backup.Reject("table %s: %s; nothing was changed", t.Name, exceeded.Cause)
+		}
 	}
 	preview.FinishAt(view)
 	return nil

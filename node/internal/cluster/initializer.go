@@ -42,8 +42,9 @@ type initializer struct {
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
 //     of the initial configuration. A restored cluster has its members already.
 //  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
-//  3. If it has Config.InitialRootHash, the leader creates root and enables authentication, unless the cluster was restored.
-//  4. The leader sets the cluster version, unless it lacks a password that other voters have; see closed.go.
+//  3. The leader raises the feature level further, if all members respond and support that.
+//  4. If it has Config.InitialRootHash, the leader creates root and enables authentication, unless the cluster was restored.
+//  5. The leader sets the cluster version, unless it lacks a password that other voters have; see closed.go.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
 // first client write gets index 4, as in etcd.
@@ -116,7 +117,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	isLeader := in.replica.Status().LeaderID == in.id
 	creating := version == "" // setting the version is the last step in creating a cluster
 	if isLeader {
-		if command := in.membersCommand(ctx, level, table, creating); command != nil {
+		if command := in.membersCommand(level, table, creating); command != nil {
 			return command
 		}
 	}
@@ -148,7 +149,16 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
 	}
 
-	if !isLeader || !creating {
+	if !isLeader {
+		return nil
+	}
+	// This comes late, because it waits for any member that does not respond.
+	if level < kernel.BuildFeatureLevel {
+		if supported := in.replica.SupportedFeatureLevel(ctx); supported > level {
+			return in.raiseCommand(supported)
+		}
+	}
+	if !creating {
 		return nil
 	}
 	if command := in.enableAuthCommand(); command != nil {
@@ -180,13 +190,10 @@ func (in *initializer) warnIfOpen() {
 	}
 }
 
-// membersCommand returns the leader's next command to raise the feature level or add an initial member, or nil if there
-// is none.
-func (in *initializer) membersCommand(
-	ctx context.Context, level int, table []kernel.Member, creating bool,
-) kernel.Command {
-	if next := in.nextFeatureLevel(ctx, level); next > level {
-		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage(), SavedAt: in.identity.Get().SavedAt}
+// membersCommand returns the leader's next command to assign the lineage or add an initial member, or nil if there is none.
+func (in *initializer) membersCommand(level int, table []kernel.Member, creating bool) kernel.Command {
+	if level == 0 { // every build supports level 1, so a new cluster gets its lineage without waiting for any member
+		return in.raiseCommand(1)
 	}
 	if !creating {
 		return nil // from now on, raft's configuration follows the member table
@@ -227,13 +234,8 @@ func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	return hasAddr(urls, addr) && hasAddr(own.PeerURLs, addr)
 }
 
-// nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
-// gets its lineage without waiting for any member.
-func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
-	if level == 0 || level >= kernel.BuildFeatureLevel {
-		return max(level, 1)
-	}
-	return in.replica.SupportedFeatureLevel(ctx)
+func (in *initializer) raiseCommand(level int) kernel.Command {
+	return &kernel.RaiseFeatureLevel{Level: level, Lineage: formation.NewLineage(), SavedAt: in.identity.Get().SavedAt}
 }
 
 // isSetUp reports whether the cluster is set up and has this member's name, URLs and settings.

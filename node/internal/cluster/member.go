@@ -139,7 +139,7 @@ func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 		ClusterID:      id.Cluster,
 		Name:           m.cfg.Name,
 		Datacenter:     m.cfg.Datacenter,
-		CapacityBytes:  uint64(m.cfg.Capacity.Memory),
+		BaseBytes:      uint64(m.cfg.Capacity.Memory),
 		Dir:            datadir.RaftPath(m.cfg.DataDir),
 		Network:        m.cfg.Network,
 		Mux:            m.mux,

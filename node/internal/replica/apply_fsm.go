@@ -204,6 +204,7 @@ func (f *fsm) recordApplied(l *raft.Log, done kernel.EntryResult) *appliedEntry 
 	}
 	s.results.record(l.Extensions, entry)
 	s.unsavedCost.Add(uint64(done.Cost))
+	s.memory.noteEntry(len(l.Data), &done)
 	f.counters.countApplied(l.Index, &done, f.raft.isLeader())
 	if done.Trimmed != nil {
 		s.trimmed = append(s.trimmed, done.Trimmed)
@@ -272,12 +273,19 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if s.kernel.Restoring().ID != "" {
 		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
 	}
-	return &fsmSnapshot{Snapshot: s.kernel.Snapshot(), bytes: s.kernel.EstimateSnapshotSize(), fsm: f, installs: f.installs}, nil
+	return &fsmSnapshot{
+		Snapshot: s.kernel.Snapshot(),
+		bytes:    s.kernel.EstimateSnapshotSize(),
+		inMemory: s.memory.newCopy(),
+		fsm:      f,
+		installs: f.installs,
+	}, nil
 }
 
 type fsmSnapshot struct {
 	*kernel.Snapshot
 	bytes    int64 // an estimate
+	inMemory stateCopy
 	fsm      *fsm
 	installs int // fsm.installs when the state was copied
 	hasTurn  bool
@@ -301,7 +309,7 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	if s.installs != s.fsm.installs {
 		return errSnapshotSuperseded
 	}
-	progress := s.fsm.disk.beginSnapshot(s.bytes)
+	progress := s.fsm.disk.beginSnapshot(s.bytes, s.inMemory)
 	if _, err := s.WriteTo(io.MultiWriter(sink, progress)); err != nil {
 		return fmt.Errorf("persist snapshot: %w", err)
 	}
@@ -318,12 +326,33 @@ func (s *fsmSnapshot) Release() {
 
 // Restore installs a snapshot from the leader.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	k, err := loadSnapshot(source)
-	if err != nil {
-		return fmt.Errorf("restore: %w", err)
+	hasTurn := false
+	takeTurn := func() {
+		if !hasTurn {
+			f.snapshotTurn <- struct{}{}
+			hasTurn = true
+		}
 	}
-	f.snapshotTurn <- struct{}{}
-	defer func() { <-f.snapshotTurn }()
+	defer func() {
+		if hasTurn {
+			<-f.snapshotTurn
+		}
+	}()
+
+	k, err := f.state.loadReplacement(source, func() {
+		takeTurn() // a snapshot that is being saved keeps the old data in memory
+		f.cfg.notifyReached(ProbeDroppedData)
+		f.cfg.Log.Infof("snapshot: rejecting reads until the leader's snapshot is loaded, because it does not fit in memory together with the old data")
+	})
+	if err != nil {
+		err = fmt.Errorf("restore: %w", err)
+		if f.state.dropped.Load() {
+			f.owner.fatal(fmt.Errorf("load the leader's snapshot in place of the old data: %w", err)) // a restart loads it from the disk
+			<-f.state.stop
+		}
+		return err
+	}
+	takeTurn()
 	f.installs++
 	if err := f.replace(k); err != nil {
 		return err
@@ -342,6 +371,10 @@ func (f *fsm) replace(k *kernel.State) error {
 	s := f.state
 	s.mu.Lock()
 	s.kernel = k
+	if errors.Is(s.broken, errDropped) {
+		s.broken = nil
+	}
+	s.memory.written.Add(k.DataBytes())
 	s.restoredIndex.Store(uint64(k.AppliedIndex()))
 	s.configuration.Store(nil) // loaded lazily from the snapshot
 	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
@@ -356,7 +389,8 @@ func (f *fsm) replace(k *kernel.State) error {
 	f.restores.onJobChanged(k.Job())
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
-	f.gate.noteProgress()
+	s.dropped.Store(false)
+	f.gate.wake()
 	invariant.Check(s.verify)
 	return nil
 }

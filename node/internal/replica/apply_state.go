@@ -28,6 +28,9 @@ type state struct {
 	now        atomic.Int64                  // the kernel's cluster time
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it
+	// dropped is set while the kernel lacks its data; see dropData.
+	dropped atomic.Bool
+	memory  dataMemory
 	// trimmed holds the parts of the v3 history that the kernel has released since the last call of publishApplied.
 	trimmed []*mvcc.History
 
@@ -150,6 +153,7 @@ func (s *state) publishApplied(term uint64) (at time.Duration) {
 	s.now.Store(int64(s.kernel.Now()))
 	s.v3Hub.Publish(s.kernel.V3().Keys.History(), s.trimmed...) // after access, which watches check first
 	s.trimmed = nil
+	s.memory.noteState(s.kernel)
 	s.appliedIndex.Store(uint64(index))
 	if term != 0 {
 		s.lastCommandTerm.Store(term)

@@ -68,6 +68,9 @@ type Options struct {
 	Warnings func() []string
 	// Certificate returns the certificate of this node that expires first. It is called from many goroutines. Default: none.
 	Certificate func() health.Certificate
+	// OnResize is called after every change of the state, with the size of the store or, if that is larger, of the data that a
+	// restore has staged. It must return quickly, and must not call the replica. Default: none.
+	OnResize func(size int64)
 	// Meter holds the load that this member reports to the others. Default: an empty meter.
 	Meter *load.Meter
 	// Observer is notified of this member's activity. Default: none.
@@ -96,9 +99,8 @@ type Config struct {
 	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
 
-	// CapacityBytes is the size of the data for which this member has enough memory, or 0 if that is unknown. It is used only
-	// for a warning.
-	CapacityBytes uint64
+	// BaseBytes is the size of the store for which this member borrows no memory (see package sizing), or 0 for no limit.
+	BaseBytes uint64
 
 	// SaveLineage persists the cluster's lineage for use in the Mux identity after a restart. It is called when the
 	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.

@@ -187,7 +187,7 @@ func TestDelayedClockSessionDoesNotShortenTTL(t *testing.T) {
 		c.propose(r, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 10})
 		time.Sleep(time.Second)
 		c.put(r, "/k", "v")
-		require.Equal(t, "held", value(r.localView(), "/lock"))
+		require.Equal(t, "held", value(View{View: r.Applied()}, "/lock"))
 	})
 }
 

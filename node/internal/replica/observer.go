@@ -146,6 +146,8 @@ const (
 	ProbeUncommittedTail Probe = "session opened with an uncommitted tail"
 	// ProbeSnapshotDuringBatch fires when the size threshold triggers a snapshot while an entry is in flight.
 	ProbeSnapshotDuringBatch Probe = "snapshot due while a batch is in flight"
+	// ProbeDroppedData fires when a member drops its data, because the leader's snapshot does not fit beside it.
+	ProbeDroppedData Probe = "data dropped for a snapshot"
 	// ProbeSnapshotDuringRestore fires when a snapshot is taken while a restore has staged data.
 	ProbeSnapshotDuringRestore Probe = "snapshot in the middle of a restore"
 	// ProbeSnapshotFromMemory fires when a leader sends its applied state in place of a snapshot file.
@@ -169,6 +171,7 @@ func Probes() []Probe {
 		ProbeUncommittedTail,
 		ProbeSnapshotDuringBatch,
 		ProbeSnapshotDuringRestore,
+		ProbeDroppedData,
 		ProbeSnapshotFromMemory,
 		ProbeHandover,
 	}

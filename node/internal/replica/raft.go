@@ -237,7 +237,7 @@ func (r *Replica) offersState() bool {
 	if !r.raft.isLeader() || r.appliedIndex() <= 1 {
 		return false
 	}
-	if r.stores.stateReaders.Load() > 0 {
+	if r.stores.stateReaders.Load() > 0 || !r.state.memory.fitsSecondCopy() {
 		return false // each transfer keeps old versions in memory
 	}
 	// raft does not reveal the recipient, so the offer holds while any peer has acknowledged no entries in this term.

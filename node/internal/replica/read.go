@@ -32,7 +32,7 @@ func (r *Replica) Local() (View, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return View{}, err
 	}
-	return r.localView(), nil
+	return r.localView()
 }
 
 // checkLocalRead returns nil if the applied state is at least as new as any that this member has served before.
@@ -43,8 +43,8 @@ func (r *Replica) checkLocalRead() error {
 	return r.syncOnce()
 }
 
-// localView returns the applied state, even if this member is not ready.
-func (r *Replica) localView() View {
+// localView returns the applied state, even if this member is not ready. It fails if the data has been dropped.
+func (r *Replica) localView() (View, error) {
 	var view View
 	if r.state.hasTTLs.Load() {
 		// Cluster time advances only with log entries, so the remaining TTLs need a correction.
@@ -52,9 +52,12 @@ func (r *Replica) localView() View {
 	} else {
 		view.View = r.state.view()
 	}
+	if view.DataDropped {
+		return View{}, errDropped
+	}
 	// Read after the state, so that it is at least the term of the last applied entry.
 	view.Term = r.currentRaft().CurrentTerm()
-	return view
+	return view, nil
 }
 
 // Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
@@ -120,7 +123,10 @@ func (r *Replica) viewAt(index kernel.LogIndex) (View, error) {
 	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
 	}
-	v := r.localView()
+	v, err := r.localView()
+	if err != nil {
+		return View{}, err
+	}
 	if v.AppliedIndex < index {
 		return View{}, ErrNotReady
 	}
@@ -270,7 +276,7 @@ func (r *Replica) Cluster() (members []kernel.Member, version string, settings [
 }
 
 // Applied returns the applied state, even if this member is not ready. After a restart it may be older than state that
-// the member served earlier.
+// the member served earlier, and it lacks the keys and leases if [kernel.View.DataDropped] is set.
 func (r *Replica) Applied() *kernel.View { return r.state.view() }
 
 // Usage returns the size and the quota of the applied state. Unlike Applied, it does not trigger copy-on-write.
@@ -295,13 +301,17 @@ func (r *Replica) HistoryHashAt(index kernel.LogIndex) (health.HistoryHash, bool
 }
 
 // StateHash returns a digest of the client-visible state, and the history hash at the same log index. It reads the
-// whole state without blocking writes.
-func (r *Replica) StateHash() (string, health.HistoryHash) {
+// whole state without blocking writes. It returns ErrNotReady while the data has been dropped for a snapshot.
+func (r *Replica) StateHash() (string, health.HistoryHash, error) {
 	r.state.mu.Lock()
+	dropped := r.state.dropped.Load()
 	snapshot := r.state.kernel.Snapshot()
 	history := r.state.kernel.HistoryHash()
 	r.state.mu.Unlock()
-	return snapshot.StateHash(), health.HistoryHash{Index: snapshot.AppliedIndex(), Hash: history}
+	if dropped {
+		return "", health.HistoryHash{}, errDropped
+	}
+	return snapshot.StateHash(), health.HistoryHash{Index: snapshot.AppliedIndex(), Hash: history}, nil
 }
 
 // FeatureLevel returns the applied cluster feature level. Only operations up to that level may be proposed.

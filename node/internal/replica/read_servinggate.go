@@ -46,7 +46,8 @@ func (g *servingGate) currentConflict() (since time.Time, err error) {
 
 // checkServing returns nil if this member is serving clients. It starts serving once it has applied
 // the log up to catchUpTo and an entry of the current term. It then keeps serving, even without a
-// leader, until raft restarts, a log conflict occurs, or the member prepares to leave.
+// leader, until raft restarts, a log conflict occurs, or the member prepares to leave. It pauses while it has dropped its
+// data for a snapshot.
 //
 // The cluster must also be initialized, so that a client's first write gets the same index as in
 // etcd.
@@ -60,6 +61,9 @@ func (g *servingGate) checkServing() error {
 	case <-g.state.removed: // acknowledged changes may be unapplied; see Replica.awaitResult
 		return errStoppedByRemoval
 	default:
+	}
+	if g.state.dropped.Load() {
+		return errDropped
 	}
 	if g.serving.Load() {
 		return nil
@@ -131,9 +135,13 @@ func (g *servingGate) startServing() {
 
 // noteProgress is called after every event that may allow a member to start serving.
 func (g *servingGate) noteProgress() {
-	if g.serving.Load() {
-		return
+	if !g.serving.Load() {
+		g.wake()
 	}
+}
+
+// wake makes the callers of WaitReady check again.
+func (g *servingGate) wake() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.wakeLocked()

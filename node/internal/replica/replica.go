@@ -92,6 +92,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done(), cfg.watchLimits())
+	r.state.memory.configure(&cfg)
 	r.timing = timing.NewMonitor(timing.Config{
 		ElectionTimeout: cfg.ElectionTimeout,
 		Dir:             cfg.Dir,

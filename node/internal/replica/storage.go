@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"holdfast/internal/invariant"
+	"holdfast/internal/sizing"
 	"holdfast/kernel"
 	"holdfast/node/internal/members"
 	"holdfast/wal"
@@ -63,9 +64,9 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 	}
 	st.snapshots.LogTo(options.Logf)
 	// A member that runs out of memory while it loads the snapshot cannot report that through the cluster.
-	if size := slices.Max(append(st.snapshots.DiskBytes(), 0)); cfg.CapacityBytes != 0 && size > 2*cfg.CapacityBytes {
+	if size := slices.Max(append(st.snapshots.DiskBytes(), 0)); cfg.BaseBytes != 0 && size > sizing.Data(cfg.BaseBytes) {
 		cfg.Log.Warnf("member %s has too little memory: it can hold %s, but its snapshot has %s; if it crashes, restart it with more memory",
-			cfg.Name, humanize.IBytes(cfg.CapacityBytes), humanize.IBytes(size))
+			cfg.Name, humanize.IBytes(2*cfg.BaseBytes), humanize.IBytes(size))
 	}
 	if err = st.reconcile(); err == nil {
 		err = st.findEnd(stablePath)
@@ -79,7 +80,7 @@ func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err erro
 // reconcile makes the log consistent with the snapshots, and loads the newest snapshot.
 func (st *stores) reconcile() error {
 	return wal.Reconcile(st.log, st.snapshots, func(state io.Reader) (err error) {
-		st.loaded, err = loadSnapshot(state)
+		st.loaded, err = st.state.loadReplacement(state, func() {})
 		return err
 	})
 }
@@ -95,7 +96,10 @@ func (st *stores) takeLoaded() *kernel.State {
 const snapshotReadBytes = 256 << 10
 
 // loadSnapshot is like [kernel.LoadSnapshot], but reads and verifies the file on another CPU.
-func loadSnapshot(source io.Reader) (*kernel.State, error) {
+func loadSnapshot(source io.Reader) (*kernel.State, error) { return loadSnapshotWithin(source, 0, nil) }
+
+// loadSnapshotWithin is the same for [kernel.LoadSnapshotWithin].
+func loadSnapshotWithin(source io.Reader, bytes int64, makeRoom func()) (*kernel.State, error) {
 	pipeReader, pipeWriter := io.Pipe()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -104,7 +108,7 @@ func loadSnapshot(source io.Reader) (*kernel.State, error) {
 		_, err := io.CopyBuffer(pipeWriter, source, make([]byte, snapshotReadBytes))
 		pipeWriter.CloseWithError(err)
 	})
-	return kernel.LoadSnapshot(bufio.NewReaderSize(pipeReader, snapshotReadBytes))
+	return kernel.LoadSnapshotWithin(bufio.NewReaderSize(pipeReader, snapshotReadBytes), bytes, makeRoom)
 }
 
 // findEnd sets endAtOpen. It fails if there are entries but no term and vote: a member that has lost its vote could

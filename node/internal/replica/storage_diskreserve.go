@@ -59,6 +59,7 @@ type rejectedFile struct {
 // savingSnapshot is a Raft snapshot in progress. done is closed once it has failed, or the log has been compacted.
 type savingSnapshot struct {
 	remaining atomic.Int64 // an estimate of the bytes that have not been written yet
+	inMemory  stateCopy
 	done      chan struct{}
 }
 
@@ -297,8 +298,8 @@ func (d *DiskReserve) Warnings() (list []string) {
 
 // beginSnapshot is called when raft starts to write a snapshot of about the given size. The result must receive a
 // copy of what is written.
-func (d *DiskReserve) beginSnapshot(bytes int64) io.Writer {
-	saving := &savingSnapshot{done: make(chan struct{})}
+func (d *DiskReserve) beginSnapshot(bytes int64, inMemory stateCopy) io.Writer {
+	saving := &savingSnapshot{inMemory: inMemory, done: make(chan struct{})}
 	saving.remaining.Store(bytes)
 	d.saving.Store(saving)
 	return saving
@@ -312,14 +313,17 @@ func (d *DiskReserve) endSnapshot() {
 }
 
 // awaitSnapshot delays an append to the log while the disk may not hold both the new entries and the snapshot in
-// progress. Otherwise fast writes would use the space of the snapshot that lets the log shrink. raft's main goroutine may
-// wait here, because a snapshot that is being written no longer depends on it.
+// progress. Otherwise fast writes would use the space of the snapshot that lets the log shrink. It also waits while the
+// memory may not hold both the snapshot's state and the values that have replaced it. raft's main goroutine may wait here,
+// because a snapshot that is being written no longer depends on it.
 func (d *DiskReserve) awaitSnapshot(appendBytes int) {
 	saving := d.saving.Load()
 	if saving == nil {
 		return
 	}
-	if fs, known := readFileSystem(d.cfg.Dir); !known || fs.free >= max(saving.remaining.Load(), 0)+int64(appendBytes)+checkBytes {
+	fs, known := readFileSystem(d.cfg.Dir)
+	fitsOnDisk := !known || fs.free >= max(saving.remaining.Load(), 0)+int64(appendBytes)+checkBytes
+	if fitsOnDisk && saving.inMemory.fits() {
 		return
 	}
 	_ = d.timing.MeasureWrite(func() error { // the timeouts adapt as they do to a slow disk

@@ -91,11 +91,11 @@ func TestAppendWaitsOnlyForSnapshotThatMayNotFit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		r := c.live[0]
-		r.disk.beginSnapshot(1)
+		r.disk.beginSnapshot(1, r.state.memory.newCopy())
 		c.put(r, "/k", "fits")
 		r.disk.endSnapshot()
 
-		r.disk.beginSnapshot(1 << 60)
+		r.disk.beginSnapshot(1<<60, r.state.memory.newCopy())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)

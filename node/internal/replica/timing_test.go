@@ -156,10 +156,10 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 		time.Sleep(stall)
 		c.put(r, "/k", "1")
 		assert.Equal(t, DefaultElectionTimeout, r.timing.ElectionTimeout())
-		assert.Equal(t, "held", value(r.localView(), "/lock"))
+		assert.Equal(t, "held", value(View{View: r.Applied()}, "/lock"))
 		clock := r.Applied().Clock
 		assert.WithinDuration(t, time.Now(), time.Unix(0, clock.UnixNano(clock.Now)), time.Second, "expiration times stay correct")
-		c.eventually("expiry", func() bool { return value(r.localView(), "/lock") != "held" })
+		c.eventually("expiry", func() bool { return value(View{View: r.Applied()}, "/lock") != "held" })
 		assert.Equal(t, term, r.Status().Term, "a sole voter never yields")
 	})
 }
@@ -176,7 +176,7 @@ func TestStallBeforeElectionDoesNotDelayExpiry(t *testing.T) {
 
 		h.propose(h.follower, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 2})
 		time.Sleep(2*time.Second + 2*DefaultTick)
-		assert.NotEqual(t, "held", value(h.follower.localView(), "/lock"))
+		assert.NotEqual(t, "held", value(View{View: h.follower.Applied()}, "/lock"))
 	})
 }
 
@@ -401,7 +401,7 @@ func TestSharedStallIsOnlyDelay(t *testing.T) {
 				disks.set("", 0)
 				requests.Wait()
 				time.Sleep(leader.cfg.Tick)
-				assert.Equal(t, "held", value(leader.localView(), "/lock"))
+				assert.Equal(t, "held", value(View{View: leader.Applied()}, "/lock"))
 				assert.Equal(t, term, leader.Status().Term)
 			})
 		})

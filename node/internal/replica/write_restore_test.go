@@ -46,7 +46,7 @@ func (c *testCluster) sameState(want string) {
 	for i, r := range c.live {
 		if r != nil {
 			c.eventually(fmt.Sprintf("member %d has the state", i), func() bool {
-				hash, _ := r.StateHash()
+				hash, _, _ := r.StateHash()
 				return hash == want
 			})
 		}
@@ -92,7 +92,7 @@ func TestRestoreSurvivesLeaderFailure(t *testing.T) {
 		c.eventually("the key has expired", func() bool { return !has("/soon") })
 
 		c.start(lead)
-		hash, _ := follower.StateHash()
+		hash, _, _ := follower.StateHash()
 		c.sameState(hash)
 	})
 }
@@ -150,7 +150,7 @@ func TestFailedRestoreHasNoEffect(t *testing.T) {
 		saved := archiveOf(t, c.live[0])
 		whole := func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(bytes.NewReader(saved)) }
 		c.raiseLevel()
-		hash, _ := c.live[0].StateHash()
+		hash, _, _ := c.live[0].StateHash()
 
 		large := &tree.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
 		broken := errors.New("broken")

@@ -30,6 +30,8 @@ type v3History struct {
 	oldest int64
 	// epoch counts how often the store was replaced, which empties the backlog.
 	epoch int
+	// suspended is set if the events are missing, so that no watch may read them; see [V3Hub.Suspend].
+	suspended bool
 }
 
 // followedBy returns the history that succeeds h. store is a newer history of the store, and trimmed holds the parts
@@ -37,6 +39,9 @@ type v3History struct {
 // replaced, so everything before the gap is discarded.
 func (h v3History) followedBy(store mvcc.History, trimmed []*mvcc.History) *v3History {
 	nextRevision := h.store.Oldest()
+	if h.suspended {
+		nextRevision = -1 // the new history cannot continue one that has no events
+	}
 	for _, part := range trimmed {
 		if part.Oldest() != nextRevision {
 			h = h.nextEpoch(part.Oldest())

@@ -46,6 +46,8 @@ type V3Hub struct {
 	count    int
 	memory   *fair.Pool // in bytes
 	rejected uint64
+	// suspended is set from Suspend until the streams have been woken.
+	suspended bool
 }
 
 // NewV3Hub returns a hub for a new store. The caller must start [V3Hub.Run].
@@ -75,7 +77,8 @@ func (h *V3Hub) Publish(history mvcc.History, trimmed ...*mvcc.History) {
 		cmp.Compare(history.Compacted, last.store.Compacted),
 		cmp.Compare(history.Oldest(), last.store.Oldest()),
 	)
-	if order <= 0 {
+	resumes := last.suspended && history.Revision >= last.store.Revision
+	if order <= 0 && !resumes {
 		return
 	}
 	h.latest.Store(last.followedBy(history, trimmed))
@@ -236,6 +239,7 @@ func (h *V3Hub) Delivery() V3Delivery {
 // visits each watch at most once, so a hub that falls behind becomes more efficient. The caller must hold mu.
 func (h *V3Hub) match() *v3History {
 	history := h.latest.Load()
+	h.wakeIfResumed(history)
 	firstNew := h.revision + 1
 	h.revision = history.store.Revision
 	if firstNew > h.revision || h.count == 0 {

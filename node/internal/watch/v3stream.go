@@ -279,7 +279,10 @@ func (s *Stream) Tick() {
 // Poll calls send for each pending response, and returns the first error from send. The stream must be closed after an
 // error. send may retain the response, and may cancel its watch.
 func (s *Stream) Poll(send func(V3Response) error) error {
-	through := s.takePending()
+	through, ok := s.takePending()
+	if !ok {
+		return nil
+	}
 	complete := true
 	for i, r := range s.reads {
 		s.reads[i] = read{} // the slice is reused, and must not keep an ended watch alive
@@ -313,11 +316,16 @@ func (s *Stream) Poll(send func(V3Response) error) error {
 	return s.notifyProgress(through, send)
 }
 
-// takePending moves the pending watches to s.reads, and returns the revision through which they are to be read.
-func (s *Stream) takePending() int64 {
+// takePending moves the pending watches to s.reads, and returns the revision through which they are to be read. It returns
+// false while the hub is suspended.
+func (s *Stream) takePending() (through int64, ok bool) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
-	through := s.hub.match().store.Revision
+	history := s.hub.match()
+	if history.suspended {
+		return 0, false
+	}
+	through = history.store.Revision
 	for _, w := range s.pending {
 		s.reads = append(s.reads, read{v3Watch: w.v3Watch, from: w.next})
 		w.reading.Store(w.next)
@@ -326,7 +334,7 @@ func (s *Stream) takePending() int64 {
 	}
 	clear(s.pending)
 	s.pending = emptied(s.pending)
-	return through
+	return through, true
 }
 
 // maxReusedWatches is the capacity up to which a stream reuses its slices, which no limit accounts for.
@@ -352,6 +360,9 @@ func (s *Stream) resume(w *v3Watch, revision int64) {
 // not refer to the history, so a blocked client does not keep compacted events in memory.
 func (r read) collect(history *v3History, through int64) (_ V3Response, next int64) {
 	response := V3Response{Watch: &r.V3Request}
+	if history.suspended {
+		return response, r.from
+	}
 	if !history.isComplete(r.v3Watch, r.from) {
 		response.Compacted = history.store.Compacted
 		return response, 0

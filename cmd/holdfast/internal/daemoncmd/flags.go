@@ -80,7 +80,7 @@ func flags() []cli.Flag {
 		}, peerTLSFlags(b)),
 		cmdline.Category("Storage", []cli.Flag{
 			b.text(kernel.SettingQuota, "",
-				"maximum `SIZE` of the store, such as 4GiB (at most 1TiB), if a majority of the voters can hold that much; \"holdfast quota set\" overrides it (default: about 1/5 of their memory, and at most 1/10 of their disks)"),
+				"maximum `SIZE` of the store, such as 4GiB (at most 1TiB), if a majority of the voters can hold that much; \"holdfast quota set\" overrides it (default: about 2/5 of their memory, and at most 1/10 of their disks)"),
 			b.number("history-events", kernel.DefaultHistoryEvents,
 				"number of `EVENTS` retained for v2 watches"),
 			b.text(retentionFlag, "",

@@ -41,6 +41,7 @@ type environment struct {
 	log         *logs.Logger
 	warnings    func() []string
 	certificate func() health.Certificate
+	onResize    func(size int64)
 }
 
 // nodeConfig returns the node's complete configuration. Callers must not change it. Every setting is in one literal, so
@@ -89,6 +90,7 @@ func nodeConfig(o *Options, env environment) node.Config {
 				WatchBytes:        env.limits.Watches,
 				Warnings:          env.warnings,
 				Certificate:       env.certificate,
+				OnResize:          env.onResize,
 			}),
 			Fatal: func(err error) {
 				// The Raft log cannot be written or read. The member must stop responding to its peers immediately,

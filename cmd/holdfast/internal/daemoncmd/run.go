@@ -76,12 +76,14 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		}
 		return warnings
 	}
+	lending := newLender(&o, limit)
 	n := node.New(nodeConfig(&o, environment{
 		limits:      limit,
 		peers:       limits.LimitConns(peerNetwork, limit.PeerConns),
 		log:         log,
 		warnings:    allWarnings,
 		certificate: files.firstToExpire,
+		onResize:    lending.onResize,
 	}))
 	audit.node.Store(n)
 	svc := &service{
@@ -107,7 +109,14 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
 	warningServer.Store(server)
-	go guard.Run(background, server.Shed)
+	go lending.run(background, server.Resize)
+	go guard.Run(background, func(excess uint64, collect func()) bool {
+		if m := n.Member(); m != nil && m.ShedCopies(int64(excess)) {
+			collect()
+			return true
+		}
+		return server.Shed(excess, collect)
+	})
 	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)

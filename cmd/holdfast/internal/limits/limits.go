@@ -2,9 +2,9 @@ package limits
 
 import (
 	"fmt"
-	"sort"
 
 	"holdfast/httpd"
+	"holdfast/internal/sizing"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/health"
@@ -15,14 +15,15 @@ import (
 type Limits struct {
 	// Heap is Go's soft memory limit. At Critical, the process is about to run out of memory.
 	Heap, Critical uint64
-	// Capacity is the largest quota that this member can hold.
+	// Capacity is the largest quota that this member can hold, in the form in which it is published.
 	Capacity kernel.Capacity
 	// Buffers is the memory for the log's cache, for replication, and for events that wait for watches.
 	Buffers uint64
 	// Watches is the memory for v3 watches, without their streams. A v2 watch is part of its connection.
 	Watches uint64
 	// Clients is the memory for connections, streams, unfinished requests and unread responses, and Executing the memory
-	// for the requests that are executing.
+	// for the requests that are executing. Clients and the limits on connections and streams apply to a small store; see
+	// [Limits.WithStore].
 	Clients, Executing uint64
 	// SnapshotLog is the growth of the log that triggers a snapshot, and TrailingLog the log that is kept before one.
 	SnapshotLog, TrailingLog uint64
@@ -33,11 +34,11 @@ type Limits struct {
 	AgentConns  int // the same on a client agent, which also needs a connection to a member for each
 	Streams     int // long-running v3 calls
 	PeerConns   int // connections to the peer port
+
+	clientFiles uint64 // the file descriptors for clients
 }
 
 const (
-	// programBytes is the memory for the program's code and static data.
-	programBytes = 16 << 20
 	// maxMemory replaces an unknown amount of memory, and keeps the arithmetic from overflowing.
 	maxMemory = 4 * kernel.MaxQuotaBytes
 
@@ -54,27 +55,15 @@ const (
 func For(m Machine) Limits {
 	var l Limits
 
-	// An eighth of the memory is for what Go does not count, such as socket buffers and pages that await a sync.
 	memory := min(m.Memory, maxMemory)
-	l.Heap = min(m.Heap, memory-memory/8-min(programBytes, memory/4))
+	l.Heap = min(m.Heap, sizing.Heap(memory))
 	l.Critical = min(l.Heap+l.Heap/20, memory-memory/16)
 
-	// The heap has 32 parts:
-	part := l.Heap / 32
-	l.Capacity.Memory = validQuota(8 * part) // keys, and the v3 history in the space that they leave
-	_ = 2 * part                             // the kernel's reserves for the v2 and v3 histories, each an eighth of the quota
-	_ = 8 * part                             // garbage, or a second copy of the keys during a restore or the installation of a snapshot
+	part := sizing.Part(l.Heap)
+	l.Capacity.Memory = validQuota(sizing.Base(l.Heap))
 	l.Buffers = 2 * part
 	l.Watches = 1 * part
 	l.Executing = 1 * part
-	l.Clients = 10 * part
-
-	// Unfinished requests and unread responses get one of the clients' parts, or more if a request needs that. They also use
-	// what connections and streams leave.
-	bodies := min(max(part, httpd.MinBodyMemory(httpd.DefaultMaxBodyBytes)), l.Clients/2)
-	connections := (l.Clients - bodies) * 5 / 8
-	streams := (l.Clients - bodies) * 3 / 8
-	l.Streams = int(max(streams/httpd.StreamBytes, 1))
 
 	// The disk has 40 parts. A snapshot of a full store and its histories takes 5 of them.
 	part = m.Disk / 40
@@ -91,10 +80,23 @@ func For(m Machine) Limits {
 	quarter := max(m.Files/4, 1)
 	peers := min(peerFiles, quarter)
 	reserved := min(ownFiles, quarter) + peers + httpd.MaxOpsConns
-	clients := max(m.Files-min(reserved, m.Files), quarter)
+	l.clientFiles = max(m.Files-min(reserved, m.Files), quarter)
 	l.PeerConns = int(peers)
-	l.ClientConns = int(max(min(clients, connections/httpd.ConnBytes), 1))
-	l.AgentConns = int(max(min(clients/2, connections/httpd.ConnBytes), 1))
+	return l.WithStore(0)
+}
+
+// WithStore returns the limits that apply while the store has the given size in bytes. A large store leaves less for clients.
+func (l Limits) WithStore(size int64) Limits {
+	l.Clients = sizing.Clients(sizing.Base(l.Heap), uint64(size))
+
+	// Unfinished requests and unread responses get one of the clients' parts, or more if a request needs that. They also use
+	// what connections and streams leave.
+	bodies := min(max(sizing.Part(l.Heap), httpd.MinBodyMemory(httpd.DefaultMaxBodyBytes)), l.Clients/2)
+	connections := (l.Clients - bodies) * 5 / 8
+	streams := (l.Clients - bodies) * 3 / 8
+	l.Streams = int(max(streams/httpd.StreamBytes, 1))
+	l.ClientConns = int(max(min(l.clientFiles, connections/httpd.ConnBytes), 1))
+	l.AgentConns = int(max(min(l.clientFiles/2, connections/httpd.ConnBytes), 1))
 	return l
 }
 
@@ -105,17 +107,12 @@ func validQuota(bytes uint64) int64 {
 // Needed returns the memory and the size of the file system, in bytes, with which a member holds a store of the given
 // size without being nearly full. Both are multiples of 128 MiB.
 func Needed(size int64) (memory, disk uint64) {
-	const (
-		step     = 128 << 20
-		maxSteps = 16 * kernel.MaxQuotaBytes / step
-	)
-	capacityAt := func(i int) kernel.Capacity {
-		bytes := uint64(i+1) * step
-		return For(Machine{Files: unknown, Memory: bytes, Heap: unknown, Disk: bytes}).Capacity
+	capacityWith := func(bytes uint64) kernel.Capacity {
+		return For(Machine{Files: unknown, Memory: bytes, Heap: unknown, Disk: bytes}).Capacity.At(kernel.BuildFeatureLevel)
 	}
-	memorySteps := 1 + sort.Search(maxSteps, func(i int) bool { return !health.NearlyFull(size, capacityAt(i).Memory) })
-	diskSteps := 1 + sort.Search(maxSteps, func(i int) bool { return !health.NearlyFull(size, capacityAt(i).Disk) })
-	return uint64(memorySteps) * step, uint64(diskSteps) * step
+	memory = sizing.Smallest(func(bytes uint64) bool { return !health.NearlyFull(size, capacityWith(bytes).Memory) })
+	disk = sizing.Smallest(func(bytes uint64) bool { return !health.NearlyFull(size, capacityWith(bytes).Disk) })
+	return memory, disk
 }
 
 // MemoryForClients returns the memory that a process should have to use the given number of bytes for [Limits.Clients].

@@ -59,8 +59,8 @@ func TestCapacityFollowsMemoryAndDisk(t *testing.T) {
 func TestNeededLeavesHeadroom(t *testing.T) {
 	for _, row := range []struct{ sizeMiB, memoryMiB, diskMiB uint64 }{
 		{sizeMiB: 0, memoryMiB: 128, diskMiB: 128},
-		{sizeMiB: 57, memoryMiB: 384, diskMiB: 768},
-		{sizeMiB: 1000, memoryMiB: 5760, diskMiB: 12_544},
+		{sizeMiB: 57, memoryMiB: 256, diskMiB: 768},
+		{sizeMiB: 1000, memoryMiB: 2944, diskMiB: 12_544},
 	} {
 		memory, disk := Needed(int64(row.sizeMiB << 20))
 		assert.Equal(t, row.memoryMiB<<20, memory, row)
