@@ -45,7 +45,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	machine := limits.ReadMachine(o.DataDir)
 	limit := limits.For(machine)
 	debug.SetMemoryLimit(int64(limit.Heap))
-	memory.PaceCollector()
+	pacer := memory.PaceCollector()
+	pacer.BeginLoading()
 
 	// Load the certificates, and prepare the networks for clients and peers.
 	network := clientNetwork{Network: transport.TCP()}
@@ -122,6 +123,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	}
 
 	started := func(m *node.Member) {
+		pacer.EndLoading()
 		svc.listening.Store(true)
 		logStarted(&o, m, log)
 		go memory.ReleaseWhenIdle(background)
@@ -130,6 +132,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		}
 	}
 	waiting := func() {
+		pacer.EndLoading()
 		svc.listening.Store(true)
 		logWaiting(&o, log)
 	}
