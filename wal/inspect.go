@@ -301,7 +301,7 @@ func (l *logFiles) GetLog(index uint64, out *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 	const truncations = 0 // a closed log is never truncated
-	entries, err := readEntries(l.dir, l.scan.key, index, seg.rangeOf(position, 0 /* maxBytes: there is no cache */, truncations), nil)
+	entries, err := readEntries(l.dir, l.scan.key, index, seg.rangeOf(position, 0 /* maxBytes: there is no cache */, truncations))
 	if err != nil {
 		return err
 	}

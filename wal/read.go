@@ -116,7 +116,7 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 			return nil
 		}
 
-		entries, err := readEntries(l.dir, l.key, index, onDisk, nil)
+		entries, err := readEntries(l.dir, l.key, index, onDisk)
 		// A concurrent truncation can invalidate the data or cause the error. In that case nothing is cached, and the
 		// read is retried, at most once per truncation.
 		notTruncated := l.cacheEntries(entries, onDisk.truncations)
@@ -134,7 +134,8 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 // error. It bypasses the cache and reuses a buffer, so a batch is valid only during the call. The log must not be truncated
 // meanwhile. The error wraps raft.ErrLogNotFound if an entry is missing, or a *CorruptionError.
 func (l *Log) ReadRange(first, last uint64, visit func([]raft.Log) error) error {
-	var buf []byte
+	reader := segmentReader{dir: l.dir, key: l.key}
+	defer reader.close()
 	for index := first; index <= last; {
 		l.mu.RLock()
 		seg, position := find(l.segments, index)
@@ -145,8 +146,7 @@ func (l *Log) ReadRange(first, last uint64, visit func([]raft.Log) error) error 
 		onDisk := seg.rangeOf(position, readAheadBytes, l.truncations)
 		l.mu.RUnlock()
 
-		buf = slices.Grow(buf, int(onDisk.end-onDisk.off))
-		entries, err := readEntries(l.dir, l.key, index, onDisk, buf)
+		entries, err := reader.read(index, onDisk)
 		if err != nil {
 			return fmt.Errorf("read entry %d: %w", index, err)
 		}
@@ -173,17 +173,50 @@ func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	return true
 }
 
-// readEntries reads the entries in a range, which begins with the entry at index. It holds no lock, and opens the file
-// on each call; the read-ahead amortizes that cost. The entries point into buf if it is large enough.
-func readEntries(dir string, key frameKey, index uint64, onDisk diskRange, buf []byte) ([]raft.Log, error) {
-	f, err := os.Open(segmentPath(dir, onDisk.segment))
+// readEntries is like [segmentReader.read], but the entries remain valid. It opens the file on each call; the read-ahead
+// amortizes that cost.
+func readEntries(dir string, key frameKey, index uint64, onDisk diskRange) ([]raft.Log, error) {
+	reader := segmentReader{dir: dir, key: key}
+	defer reader.close()
+	return reader.read(index, onDisk)
+}
+
+// segmentReader reads entries from the segment files. It keeps the last file open, and reuses its buffer.
+type segmentReader struct {
+	dir     string
+	key     frameKey
+	file    *os.File // nil if no file is open
+	segment uint64   // the first index of file
+	buf     []byte
+}
+
+// open returns the file of a segment, which is valid until the next call.
+func (r *segmentReader) open(segment uint64) (_ *os.File, err error) {
+	if r.file == nil || r.segment != segment {
+		r.close()
+		r.segment = segment
+		r.file, err = os.Open(segmentPath(r.dir, segment))
+	}
+	return r.file, err
+}
+
+func (r *segmentReader) close() {
+	if r.file != nil {
+		_ = r.file.Close() // the file was only read
+	}
+}
+
+// read returns the entries in a range, which begins with the entry at index. They are valid until the next call. It holds
+// no lock.
+func (r *segmentReader) read(index uint64, onDisk diskRange) ([]raft.Log, error) {
+	f, err := r.open(onDisk.segment)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
 
 	size := int(onDisk.end - onDisk.off)
-	buf = slices.Grow(buf[:0], size)[:size]
+	r.buf = slices.Grow(r.buf[:0], size)
+	buf := r.buf[:size]
 	if _, err := f.ReadAt(buf, onDisk.off); err != nil {
 		if err == io.EOF {
 			err = &CorruptionError{File: f.Name(), Offset: onDisk.off, Cause: "the file was truncated"}
@@ -194,7 +227,7 @@ func readEntries(dir string, key frameKey, index uint64, onDisk diskRange, buf [
 	var entries []raft.Log
 	offset := onDisk.off
 	for len(buf) > 0 {
-		entry, recordLen, cause := decodeRecord(buf, key, onDisk.segment, offset, index)
+		entry, recordLen, cause := decodeRecord(buf, r.key, onDisk.segment, offset, index)
 		if cause != "" {
 			if len(entries) == 0 {
 				return nil, &CorruptionError{File: f.Name(), Offset: offset, Cause: cause}

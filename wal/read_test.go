@@ -3,6 +3,7 @@ package wal
 import (
 	"bytes"
 	"io"
+	"os"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -35,4 +36,23 @@ func TestReadRangeVisitsEachEntryOnce(t *testing.T) {
 	}
 	require.ErrorIs(t, l.ReadRange(count, count+1, func([]raft.Log) error { return nil }), raft.ErrLogNotFound)
 	require.ErrorIs(t, l.ReadRange(1, count, func([]raft.Log) error { return io.ErrClosedPipe }), io.ErrClosedPipe)
+}
+
+func TestReadRangeOpensEachSegmentOnce(t *testing.T) {
+	const count = 3
+	dir := t.TempDir()
+	l, err := Open(dir, Options{})
+	require.NoError(t, err)
+	defer l.Close()
+	for index := uint64(1); index <= count; index++ {
+		require.NoError(t, l.StoreLog(&raft.Log{Index: index, Term: 1, Data: make([]byte, readAheadBytes)}))
+	}
+
+	batches := 0
+	require.NoError(t, l.ReadRange(1, count, func([]raft.Log) error {
+		batches++
+		return os.RemoveAll(segmentPath(dir, 1)) // only a file that is already open remains readable
+	}))
+	require.Equal(t, count, batches)
+	require.ErrorIs(t, l.ReadRange(1, count, func([]raft.Log) error { return nil }), os.ErrNotExist)
 }

@@ -114,7 +114,7 @@ func TestStaleReadIsNotCached(t *testing.T) {
 	store(t, l, entries(1, 5, 1)...)
 	l.cache.clear()
 	_, _, p, _ := l.locate(4)
-	read, err := readEntries(l.dir, l.key, 4, p, nil)
+	read, err := readEntries(l.dir, l.key, 4, p)
 	require.NoError(t, err)
 	require.NoError(t, l.DeleteRange(4, 5))
 	require.False(t, l.cacheEntries(read, p.truncations))
