@@ -69,9 +69,10 @@ func scanLog(dir string) (*logScan, error) {
 	if len(firsts) == 0 {
 		return scan, &CorruptionError{File: dir, Cause: "the log has a header but no segment files"}
 	}
+	buffers := newScanBuffers()
 	for i, first := range firsts {
 		isLast := i == len(firsts)-1
-		if err := scan.addSegment(dir, first, isLast); err != nil {
+		if err := scan.addSegment(dir, first, isLast, buffers); err != nil {
 			return scan, err
 		}
 	}
@@ -82,7 +83,7 @@ func scanLog(dir string) (*logScan, error) {
 //
 // A segment is created only after the previous one and the directory have been synced. Any invalid record before the
 // last file is therefore corruption, and so is a gap between two files.
-func (scan *logScan) addSegment(dir string, first uint64, isLast bool) error {
+func (scan *logScan) addSegment(dir string, first uint64, isLast bool, buffers *scanBuffers) error {
 	if len(scan.segments) > 0 {
 		prev := scan.segments[len(scan.segments)-1]
 		if prev.next() != first {
@@ -95,7 +96,7 @@ func (scan *logScan) addSegment(dir string, first uint64, isLast bool) error {
 		}
 	}
 
-	scanned, err := scanSegment(dir, scan.key, first)
+	scanned, err := scanSegment(dir, scan.key, first, buffers)
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func (scan *logScan) addSegment(dir string, first uint64, isLast bool) error {
 		return &CorruptionError{File: path, Offset: scanned.size, Cause: scanned.stopCause + " in a non-final segment"}
 	}
 	if isLast {
-		if err := scanned.checkTail(dir, scan.key); err != nil {
+		if err := scanned.checkTail(dir, scan.key, buffers); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -79,16 +80,26 @@ type segmentScan struct {
 	last      frameHeader // header of the last valid record, or zero
 }
 
+// scanBuffers is the memory that the scans of all segments share.
+type scanBuffers struct {
+	file  *bufio.Reader
+	frame []byte
+}
+
+func newScanBuffers() *scanBuffers {
+	return &scanBuffers{file: bufio.NewReaderSize(nil, fileBufferBytes)}
+}
+
 // scanSegment reads and verifies a segment file, buffering one record at a time. Corruption is reported in the result;
 // an error means that the file could not be read.
-func scanSegment(dir string, k frameKey, first uint64) (segmentScan, error) {
+func scanSegment(dir string, k frameKey, first uint64, buffers *scanBuffers) (segmentScan, error) {
 	s := segmentScan{segment: segment{first: first}}
-	err := s.scanRest(dir, k)
+	err := s.scanRest(dir, k, buffers)
 	return s, err
 }
 
 // scanRest resumes the scan after the last valid record. On a running member, more records may have been written since.
-func (s *segmentScan) scanRest(dir string, k frameKey) error {
+func (s *segmentScan) scanRest(dir string, k frameKey, buffers *scanBuffers) error {
 	f, err := os.Open(segmentPath(dir, s.first))
 	if err != nil {
 		return fmt.Errorf("read segment: %w", err)
@@ -102,11 +113,9 @@ func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	s.stopCause = ""
 	s.zeroTail = false
 
-	unscanned := io.NewSectionReader(f, s.size, s.fileSize-s.size)
-	r := bufio.NewReaderSize(unscanned, fileBufferBytes)
-	var buf []byte
+	buffers.file.Reset(io.NewSectionReader(f, s.size, s.fileSize-s.size))
 	for s.stopCause == "" && s.size < s.fileSize {
-		if buf, err = s.scanRecord(r, k, buf); err != nil {
+		if buffers.frame, err = s.scanRecord(buffers.file, k, buffers.frame); err != nil {
 			return fmt.Errorf("read segment %s: %w", f.Name(), err)
 		}
 	}
@@ -162,9 +171,7 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 	if _, err := r.Discard(width); err != nil {
 		return buf, err
 	}
-	if cap(buf) < n {
-		buf = make([]byte, n)
-	}
+	buf = slices.Grow(buf[:0], n)
 	if _, err := io.ReadFull(r, buf[:n]); err != nil {
 		return buf, err
 	}
@@ -226,14 +233,14 @@ func findSyncProof(dir string, key frameKey, first uint64, from int64) (at int64
 // checkTail sets s.proof if a later record proves that the bytes after the last valid record were synced. On a running
 // member, newly written records would look like such proof, so checkTail resumes the scan until it finds no new
 // records.
-func (s *segmentScan) checkTail(dir string, k frameKey) error {
+func (s *segmentScan) checkTail(dir string, k frameKey, buffers *scanBuffers) error {
 	for s.stopCause != "" {
 		validBytes := s.size
 		proofOffset, found, err := findSyncProof(dir, k, s.first, validBytes)
 		if err != nil {
 			return err
 		}
-		if err := s.scanRest(dir, k); err != nil {
+		if err := s.scanRest(dir, k, buffers); err != nil {
 			return err
 		}
 		if s.size != validBytes {
