@@ -105,6 +105,9 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	streamed := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
 	streamed.sent = r.newResponseMeter()
 	streamed.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
+	if c, ok := r.conn.(*fasthttpConn); ok && r.Member != nil && body.Timeout != NoTimeout {
+		streamed.release = r.Member.HoldState(func() { _ = c.serverConn.Close() }) // the client sees an incomplete body
+	}
 	if ctx.Request.Header.IsHTTP11() {
 		ctx.Response.SetBodyStream(streamed, chunkedLength)
 		return
@@ -125,16 +128,6 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	r.server.hijack(ctx, writeResponse, abandon)
 }
 
-// Disconnector returns a function that closes the request's connection, and thereby interrupts a blocked [Body.Write]. Any
-// goroutine may call it, even after the handler has returned.
-func (r *Request) Disconnector() func() {
-	conn := r.conn
-	if c, ok := conn.(*fasthttpConn); ok {
-		conn = c.serverConn // which does not wait for the client
-	}
-	return func() { _ = conn.Close() } // the client sees a broken connection in any case
-}
-
 // streamedBody adapts a Body to fasthttp.
 type streamedBody struct {
 	Body
@@ -144,6 +137,7 @@ type streamedBody struct {
 	to           io.Writer
 	written      int64
 	sent         responseMeter
+	release      func() // see node.Member.HoldState; may be nil
 }
 
 // WriteTo implements io.WriterTo.
@@ -183,6 +177,9 @@ func (b *streamedBody) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF
 
 // Close implements io.Closer.
 func (b *streamedBody) Close() error {
+	if b.release != nil {
+		b.release()
+	}
 	if b.Closer == nil {
 		return nil
 	}

@@ -21,7 +21,6 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, req tables.Request)
 	held, release := m.replica.HoldState(ctx)
 	defer release()
 	result, err := m.backups.Create(held, m.backupWriterID(), req, store.View)
-	err = replica.HoldError(held, err)
 	if err == nil && result.Status == tables.Completed && !result.OmitsKeys {
 		if err := schedule.TableBackup.RecordSuccess(ctx, m.replica, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
@@ -58,7 +57,7 @@ func (m *Member) RestoreTables(
 	held, release := m.replica.HoldState(ctx) // the backup is compared with one version of the store
 	defer release()
 	result, err := m.restores.Start(held, req, m.tableStore(m.node.proposer(c)))
-	return result, replica.HoldError(held, err)
+	return result, backup.WithCause(held, err)
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.

@@ -69,7 +69,7 @@ func TestSmallMemberIsReportedAndOthersContinue(t *testing.T) {
 		for i := range 3 {
 			require.NoError(t, putBytes(t, n2, strconv.Itoa(i), 1000))
 		}
-		n1.Config.QuotaBytes = kernel.DefaultQuotaBytes // as on the members without a capacity
+		n1.Config.QuotaBytes = kernel.DefaultQuotaBytes                           // as on the members without a capacity
 		restartWith(n1, func(cfg *node.Config) { cfg.Capacity.Memory = 3 << 10 }) // doubled at the cluster's feature level
 		report := n2.Health()
 		require.Equal(t, health.Healthy, report.State)

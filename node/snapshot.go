@@ -37,21 +37,15 @@ type Snapshot struct {
 	*replica.ExportedSnapshot
 	meta    archive.Meta
 	stopped <-chan struct{}
-	held    context.Context // see replica.Replica.HoldState
 	release func()
 }
 
 // Snapshot returns a snapshot of the member's state, which the caller must close. since is the minimum log index: pass
 // the result of [Member.Sync] or [Member.Linearizable], or 0 to accept stale state even if there is no leader.
 func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
-	releaseSlot, ok := m.downloads.acquire()
+	release, ok := m.downloads.acquire()
 	if !ok {
 		return nil, ErrTooManySnapshots
-	}
-	held, releaseState := m.replica.HoldState(context.Background())
-	release := func() {
-		releaseState()
-		releaseSlot()
 	}
 	state, err := m.replica.ExportSnapshot(since)
 	if err == nil { // check against the snapshot, which may include unapplied permission changes
@@ -67,7 +61,6 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		ExportedSnapshot: state,
 		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
 		stopped:          m.Stopped(),
-		held:             held,
 		release: sync.OnceFunc(func() {
 			m.downloadTime.ObserveDuration(time.Since(opened))
 			release()
@@ -77,18 +70,18 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	return s, nil
 }
 
-// OnLowMemory arranges for abort to be called in its own goroutine if the member needs the snapshot's memory. abort must make
-// the snapshot's user close it, typically by closing the connection to which it is being written.
-func (s *Snapshot) OnLowMemory(abort func()) {
-	held := s.held
-	context.AfterFunc(held, func() {
-		if errors.Is(context.Cause(held), replica.ErrLowMemory) {
-			abort()
-		}
-	})
+// HoldState registers that the caller will keep a version of the store for as long as a client takes to read it. If the member
+// needs that memory, it calls abort in a new goroutine, which should close the client's connection. The caller must call release.
+func (m *Member) HoldState(abort func()) (release func()) {
+	held, release := m.replica.HoldState(context.Background())
+	stop := context.AfterFunc(held, abort)
+	return func() {
+		stop()
+		release()
+	}
 }
 
-// ShedCopies is for a process that has exceeded its memory limit by excess bytes. It aborts the downloads and backups whose
+// ShedCopies is for a process that has exceeded its memory limit by excess bytes. It aborts the responses and backups whose
 // old versions of the keys may account for that, and reports whether there were any.
 func (m *Member) ShedCopies(excess int64) bool { return m.replica.ShedCopies(excess) }
 
@@ -214,7 +207,13 @@ func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, request
 		swap.Source = fmt.Sprintf("by %s from snapshot %.64s of %s", requester, meta.ID, meta.Time.UTC().Format(time.RFC3339))
 		return swap, err
 	}
-	return meta, m.replica.Restore(ctx, caller, restoreID, stage)
+	err = m.replica.Restore(ctx, caller, restoreID, stage)
+	if ended, ok := errors.AsType[*kernel.Error](err); ok && (ended.Code == kernel.CodeRestoreEnded || ended.Code == kernel.CodeRestoreTooLarge) {
+		if failure := health.CheckRestore(m.Usage(), info.Size); failure != nil { // the store has grown since the first check
+			return meta, failure
+		}
+	}
+	return meta, err
 }
 
 // stageArchive passes the state in an archive to stager, and returns the command that makes the staged state current.

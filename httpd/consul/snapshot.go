@@ -71,7 +71,6 @@ func downloadSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
 		return
 	}
 
-	snapshot.OnLowMemory(r.Disconnector())
 	contents := snapshot.Contents()
 	header := &ctx.Response.Header
 	header.SetContentType("application/x-gzip")

@@ -60,6 +60,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	if err != nil {
 		return err
 	}
+	defer c.holdState()()
 
 	for {
 		count := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
@@ -72,6 +73,13 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 			return err
 		}
 	}
+}
+
+// holdState registers that the call keeps a version of the store until its client has read it. Closing the connection is the
+// only way to interrupt a blocked send.
+func (c *call) holdState() (release func()) {
+	conn := c.conn
+	return c.member.HoldState(func() { _ = conn.Close() })
 }
 
 // checkStreamable returns an error if a request, whose operation is op, has options that RangeStream does not support.

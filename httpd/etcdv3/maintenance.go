@@ -163,10 +163,8 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 		return err
 	}
 	defer snapshot.Close()
-	conn := c.conn
-	abort := func() { _ = conn.Close() } // the only way to interrupt a blocked send
-	snapshot.OnLowMemory(abort)
-	timeout := time.AfterFunc(httpd.StreamedResponseTimeout, abort)
+	defer c.holdState()()
+	timeout := time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() })
 	defer timeout.Stop()
 	_, clusterVersion := c.member.Members()
 	blobs := &blobWriter{call: c, version: clusterVersion}

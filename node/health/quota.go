@@ -162,7 +162,7 @@ func QuotaSource(view *kernel.View) string {
 		return "set by --" + kernel.SettingQuota
 	}
 	source := "limited by " + limitingResources(view)
-	if view.FeatureLevel < kernel.LendingLevel {
+	if view.FeatureLevel < kernel.LendingLevel && strings.Contains(source, Memory.amount()+" of") {
 		source += "; the same memory holds twice as much once all members are up and run 0.2.0 or later"
 	}
 	return source

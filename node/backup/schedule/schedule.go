@@ -501,7 +501,7 @@ func (s *Schedule) saveOnce(ctx context.Context, index kernel.LogIndex, kind rep
 	defer s.uploader.refresh() // also after an error, because the uploader may have listed a file that is removed again
 	write := func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, held.Done()) }
 	if err := s.create(held, storage, found, saved, write); err != nil {
-		return saved, replica.HoldError(held, err)
+		return saved, backup.WithCause(held, err)
 	}
 	release()
 	if saved.Bytes, err = verify(ctx, storage, saved); err != nil {

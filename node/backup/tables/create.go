@@ -155,7 +155,7 @@ func (b *Creator) Create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	result, err := b.create(ctx, member, r, view)
-	if err != nil {
+	if err = backup.WithCause(ctx, err); err != nil {
 		b.end(Failed, err)
 		b.Log.Warnf("backup %q to %.200s: %v", r.BackupID, backup.Redacted(r.Location), err)
 		return nil, err

@@ -3,9 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/internal/invariant"
@@ -40,7 +38,7 @@ type fsm struct {
 	// snapshotTurn has an element while a snapshot is being persisted or installed. raft v1.8.0 treats whichever finishes
 	// last as its newest snapshot, and would then append to the log at a position that the state has passed.
 	snapshotTurn chan struct{}
-	installs     int // changed on raft's goroutine for the state machine, during its turn
+	lastSnapshot *fsmSnapshot // used only on raft's goroutine for the state machine
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -86,6 +84,9 @@ func lastToSync(logs []*raft.Log) uint64 {
 
 // applyAll applies entries and stores their results in out. After an error, no later entry may be applied.
 func (f *fsm) applyAll(logs []*raft.Log, out []any) error {
+	if f.state.dropped.Load() {
+		return errors.New("apply: the old data was released for a snapshot that could not be loaded, and a leader has sent entries instead")
+	}
 	for next := 0; next < len(logs); {
 		consumed, err := f.apply(logs[next:], out[next:])
 		if err != nil {
@@ -261,139 +262,6 @@ func eventsBeforeRestore(events []*tree.Event, swapped *kernel.Swapped) []*tree.
 
 // Apply implements raft.FSM.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
-
-// Snapshot copies the state in O(1). raft persists the copy while further entries are applied.
-func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	s := f.state
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.broken != nil {
-		return nil, s.broken
-	}
-	if s.kernel.Restoring().ID != "" {
-		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
-	}
-	return &fsmSnapshot{
-		Snapshot: s.kernel.Snapshot(),
-		bytes:    s.kernel.EstimateSnapshotSize(),
-		inMemory: s.memory.newCopy(),
-		fsm:      f,
-		installs: f.installs,
-	}, nil
-}
-
-type fsmSnapshot struct {
-	*kernel.Snapshot
-	bytes    int64 // an estimate
-	inMemory stateCopy
-	fsm      *fsm
-	installs int // fsm.installs when the state was copied
-	hasTurn  bool
-}
-
-var errSnapshotSuperseded = errors.New("a newer snapshot has been received from the leader")
-
-// isSuperseded reports whether raft failed a snapshot with errSnapshotSuperseded. raft does not wrap the error, so
-// errors.Is cannot match it.
-func isSuperseded(err error) bool {
-	return err != nil && strings.HasSuffix(err.Error(), errSnapshotSuperseded.Error())
-}
-
-// Persist implements raft.FSMSnapshot. It first waits until the log has synced all entries that the snapshot covers.
-func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.fsm.log.WaitSynced(uint64(s.AppliedIndex())); err != nil {
-		return fmt.Errorf("persist snapshot: %w", err)
-	}
-	s.fsm.snapshotTurn <- struct{}{}
-	s.hasTurn = true
-	if s.installs != s.fsm.installs {
-		return errSnapshotSuperseded
-	}
-	progress := s.fsm.disk.beginSnapshot(s.bytes, s.inMemory)
-	if _, err := s.WriteTo(io.MultiWriter(sink, progress)); err != nil {
-		return fmt.Errorf("persist snapshot: %w", err)
-	}
-	return nil // raft closes the sink
-}
-
-// Release is called after raft has closed the sink and compacted the log, or has failed.
-func (s *fsmSnapshot) Release() {
-	s.fsm.disk.endSnapshot()
-	if s.hasTurn {
-		<-s.fsm.snapshotTurn
-	}
-}
-
-// Restore installs a snapshot from the leader.
-func (f *fsm) Restore(source io.ReadCloser) error {
-	hasTurn := false
-	takeTurn := func() {
-		if !hasTurn {
-			f.snapshotTurn <- struct{}{}
-			hasTurn = true
-		}
-	}
-	defer func() {
-		if hasTurn {
-			<-f.snapshotTurn
-		}
-	}()
-
-	k, err := f.state.loadReplacement(source, func() {
-		takeTurn() // a snapshot that is being saved keeps the old data in memory
-		f.cfg.notifyReached(ProbeDroppedData)
-		f.cfg.Log.Infof("snapshot: rejecting reads until the leader's snapshot is loaded, because it does not fit in memory together with the old data")
-	})
-	if err != nil {
-		err = fmt.Errorf("restore: %w", err)
-		if f.state.dropped.Load() {
-			f.owner.fatal(fmt.Errorf("load the leader's snapshot in place of the old data: %w", err)) // a restart loads it from the disk
-			<-f.state.stop
-		}
-		return err
-	}
-	takeTurn()
-	f.installs++
-	if err := f.replace(k); err != nil {
-		return err
-	}
-	f.counters.snapshotsInstalled.Add(1)
-	return nil
-}
-
-// replace replaces the state with that of a snapshot. Existing v2 watchers would miss events, so they are terminated
-// without an error, and their clients resume from the snapshot's event history.
-func (f *fsm) replace(k *kernel.State) error {
-	if err := f.adoptCluster(k); err != nil {
-		f.owner.fatal(err)
-		return fmt.Errorf("restore: %w", err)
-	}
-	s := f.state
-	s.mu.Lock()
-	s.kernel = k
-	if errors.Is(s.broken, errDropped) {
-		s.broken = nil
-	}
-	s.memory.written.Add(k.DataBytes())
-	s.restoredIndex.Store(uint64(k.AppliedIndex()))
-	s.configuration.Store(nil) // loaded lazily from the snapshot
-	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
-	s.publishApplied(k.ClockSession().Term)
-	s.v2Hub.Reset(k, nil)
-	deadlines := hasDeadlines(k)
-	if o := f.cfg.Observer; o != nil {
-		seen := newAppliedState(k, k.ClockSession().Term, nil)
-		seen.Restored = true
-		o.Applied(seen)
-	}
-	f.restores.onJobChanged(k.Job())
-	s.mu.Unlock()
-	s.hasTTLs.Store(deadlines)
-	s.dropped.Store(false)
-	f.gate.wake()
-	invariant.Check(s.verify)
-	return nil
-}
 
 func hasDeadlines(k *kernel.State) bool {
 	_, ok := k.NextDeadline()

@@ -121,14 +121,6 @@ func (r *Replica) HoldState(ctx context.Context) (_ context.Context, release fun
 	}
 }
 
-// HoldError adds [ErrLowMemory] to err if that has canceled ctx, which is from [Replica.HoldState].
-func HoldError(ctx context.Context, err error) error {
-	if err != nil && errors.Is(context.Cause(ctx), ErrLowMemory) {
-		return fmt.Errorf("%w (%w)", ErrLowMemory, err)
-	}
-	return err
-}
-
 // ShedCopies is for a process that has exceeded its memory limit by excess bytes. It cancels the users of [Replica.HoldState]
 // whose copies do not fit and may account for the excess, and reports whether there were any.
 //
@@ -136,13 +128,13 @@ func HoldError(ctx context.Context, err error) error {
 func (r *Replica) ShedCopies(excess int64) bool {
 	shed := r.state.memory.cancelHeld(func(c stateCopy) bool { return !c.fits() && c.extraBytes() >= excess })
 	if shed {
-		r.cfg.Log.WarnRecurring("low memory", "canceled a snapshot download or a backup, which kept old versions of the keys in memory")
+		r.cfg.Log.WarnRecurring("low memory", "aborted a large response or a backup, which kept old versions of the keys in memory")
 	}
 	return shed
 }
 
 // loadReplacement loads a snapshot that will replace the applied state. If both do not fit in memory, it calls beforeDrop and
-// drops the data of the applied state. The member then cannot continue unless the snapshot is loaded.
+// drops the data of the applied state. The member then cannot apply entries until a snapshot is loaded.
 func (s *state) loadReplacement(source io.Reader, beforeDrop func()) (*kernel.State, error) {
 	return loadSnapshotWithin(source, s.memory.free(), func() {
 		if s.appliedIndex.Load() == 0 {

@@ -15,6 +15,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,13 +25,8 @@ const (
 	testValueBytes = 300 << 10
 )
 
-func newSmallMember(t *testing.T, fatal func(error)) (*testCluster, *Replica) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.BaseBytes = testBase * (testValueBytes + 1024)
-		if fatal != nil {
-			cfg.Fatal = fatal
-		}
-	})
+func newSmallMember(t *testing.T) (*testCluster, *Replica) {
+	c := newCluster(t, 1, func(cfg *Config) { cfg.BaseBytes = testBase * (testValueBytes + 1024) })
 	return c, c.live[0]
 }
 
@@ -42,22 +38,27 @@ func (c *testCluster) putValues(r *Replica, count, version int) {
 	}
 }
 
-// installPartly makes a member install a snapshot of its own state, and pauses before the end. finish provides the rest, or
-// fails the read, and returns the result of the install.
-func installPartly(t *testing.T, r *Replica) (finish func(readErr error) error) {
+func ownSnapshot(t *testing.T, r *Replica) []byte {
 	exported, err := r.ExportSnapshot(1)
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	_, err = exported.WriteTo(&snapshot)
 	require.NoError(t, err)
+	return snapshot.Bytes()
+}
+
+// installPartly makes a member install a snapshot of its own state, and pauses before the end. finish provides the rest, or
+// fails the read, and returns the result of the install.
+func installPartly(t *testing.T, r *Replica) (finish func(readErr error) error) {
+	snapshot := bytes.NewBuffer(ownSnapshot(t, r))
 	reader, writer := io.Pipe()
 	done := make(chan error, 1)
 	go func() { done <- r.newFSM().Restore(reader) }()
-	_, err = writer.Write(snapshot.Next(snapshot.Len() - 1))
+	_, err := writer.Write(snapshot.Next(snapshot.Len() - 1))
 	require.NoError(t, err)
 	synctest.Wait()
 	return func(readErr error) error {
-		var rest io.Reader = &snapshot
+		var rest io.Reader = snapshot
 		if readErr != nil {
 			rest = iotest.ErrReader(readErr)
 		}
@@ -69,7 +70,7 @@ func installPartly(t *testing.T, r *Replica) (finish func(readErr error) error) 
 
 func TestStoreUpToBaseServesWhileItInstallsSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, r := newSmallMember(t, nil)
+		c, r := newSmallMember(t)
 		c.putValues(r, testBase*11/8, 0) // as much as a store at the base has with its histories
 		held, release := r.HoldState(t.Context())
 		defer release()
@@ -86,7 +87,7 @@ func TestStoreUpToBaseServesWhileItInstallsSnapshot(t *testing.T) {
 
 func TestLargeStoreRejectsReadsWhileItInstallsSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, r := newSmallMember(t, nil)
+		c, r := newSmallMember(t)
 		c.putValues(r, 2*testBase, 0)
 		hash, _, err := r.StateHash()
 		require.NoError(t, err)
@@ -104,6 +105,8 @@ func TestLargeStoreRejectsReadsWhileItInstallsSnapshot(t *testing.T) {
 		for i, err := range []error{localErr, linearizableErr, exportErr, hashErr, proposeErr} {
 			require.ErrorIs(t, err, ErrNotReady, i)
 		}
+		require.False(t, r.Ready())
+		require.True(t, r.CatchingUp())
 		ready := make(chan bool)
 		go func() { ready <- r.WaitReady(t.Context()) }()
 		synctest.Wait()
@@ -119,21 +122,26 @@ func TestLargeStoreRejectsReadsWhileItInstallsSnapshot(t *testing.T) {
 	})
 }
 
-func TestMemberRestartsIfSnapshotFailsAfterDrop(t *testing.T) {
+func TestMemberWaitsForAnotherSnapshotAfterDrop(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fatal := make(chan error, 1)
-		c, r := newSmallMember(t, func(err error) { fatal <- err })
+		c, r := newSmallMember(t)
 		c.putValues(r, 2*testBase, 0)
-		finish := installPartly(t, r)
-		failed := make(chan error)
-		go func() { failed <- finish(io.ErrUnexpectedEOF) }()
-		require.ErrorContains(t, <-fatal, "in place of the old data")
-		c.stop(0)
-		require.Error(t, <-failed)
+		snapshot := ownSnapshot(t, r)
+		machine := r.newFSM()
+		unsaved, err := machine.Snapshot() // raft has not started to persist it
+		require.NoError(t, err)
 
-		c.start(0)
-		c.put(c.live[0], "/k", "v")
-		require.Equal(t, 2*testBase, c.live[0].Applied().V3.Keys.Len())
+		require.Error(t, machine.Restore(io.NopCloser(bytes.NewReader(snapshot[:len(snapshot)-1]))))
+		require.Nil(t, unsaved.(*fsmSnapshot).state.Load(), "it would keep the old data in memory")
+		require.ErrorIs(t, unsaved.Persist(nil), errSnapshotSuperseded)
+		unsaved.Release()
+		require.False(t, r.Ready())
+		entry := &raft.Log{Index: r.appliedIndex() + 1, Type: raft.LogConfiguration}
+		require.ErrorContains(t, machine.applyAll([]*raft.Log{entry}, make([]any, 1)), "the old data was released")
+
+		require.NoError(t, machine.Restore(io.NopCloser(bytes.NewReader(snapshot))))
+		c.put(r, "/k", "v")
+		require.Equal(t, 2*testBase, r.Applied().V3.Keys.Len())
 	})
 }
 
@@ -150,7 +158,7 @@ func TestOnlyCopiesThatMayCauseExcessAreShed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c, r := newSmallMember(t, nil)
+				c, r := newSmallMember(t)
 				c.putValues(r, test.stored, 0)
 				held, release := r.HoldState(t.Context())
 				defer release()
@@ -168,7 +176,7 @@ func TestOnlyCopiesThatMayCauseExcessAreShed(t *testing.T) {
 
 func TestAppendWaitsForSnapshotWhoseCopyNoLongerFits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, r := newSmallMember(t, nil)
+		c, r := newSmallMember(t)
 		c.putValues(r, 2*testBase, 0)
 		require.False(t, r.state.memory.fitsSecondCopy())
 		r.disk.beginSnapshot(0, r.state.memory.newCopy())

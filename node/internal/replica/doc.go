@@ -7,7 +7,7 @@
 // replica.go wires the parts together. Most other file names begin with the part that they belong to:
 //
 //   - write: the path of a proposal. Start at write_propose.go, which leads to write_batcher.go.
-//   - apply: the application of committed entries to the kernel, in apply_fsm.go.
+//   - apply: the application of committed entries to the kernel, in apply_fsm.go, and the state's snapshots and memory.
 //   - read: local and linearizable reads, and whether this member may serve clients.
 //   - raft: the configuration and the life cycle of the hashicorp/raft instance.
 //   - storage: the log, the vote and the snapshots as raft uses them, disk space, and access to a stopped member.

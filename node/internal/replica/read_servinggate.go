@@ -90,6 +90,9 @@ func (g *servingGate) checkServing() error {
 	return nil
 }
 
+// isOpen reports whether this member has started to serve clients, and has its data.
+func (g *servingGate) isOpen() bool { return g.serving.Load() && !g.state.dropped.Load() }
+
 // caughtUp reports whether this member has applied the log up to catchUpTo. Comparing terms is not enough, because log
 // replay starts with older entries of the same term.
 func (g *servingGate) caughtUp() bool {

@@ -101,12 +101,12 @@ func (r *Replica) Members() (members []kernel.Member, version string) {
 }
 
 // Ready reports whether this member serves client requests locally.
-func (r *Replica) Ready() bool { return r.gate.serving.Load() || r.gate.checkServing() == nil }
+func (r *Replica) Ready() bool { return r.gate.isOpen() || r.gate.checkServing() == nil }
 
 // CatchingUp reports whether this member does not serve clients yet, but may do so later. It returns false for a member
 // that is leaving, removed or stopped.
 func (r *Replica) CatchingUp() bool {
-	return !r.gate.serving.Load() && !r.gate.retired.Load() && errors.Is(r.gate.checkServing(), ErrNotReady)
+	return !r.gate.isOpen() && !r.gate.retired.Load() && errors.Is(r.gate.checkServing(), ErrNotReady)
 }
 
 // StopServing rejects further client requests, because this member is about to leave the cluster. Requests in
