@@ -154,6 +154,12 @@ func leasesOf(c V3Command) (ids []int64) {
 	return ids
 }
 
+// UsesRoles reports whether the result of a command can depend on V3Header.Roles.
+func UsesRoles(c V3Command) bool {
+	_, isWrite := c.(*V3Write)
+	return c.Header().Restricted && (!isWrite || len(leasesOf(c)) > 0)
+}
+
 // mayUseLeases reports whether the proposer of a command may write the keys of every lease that it needs. Otherwise a
 // client could delete other clients' keys, or keep them alive.
 func (s *State) mayUseLeases(c V3Command) bool {

@@ -51,7 +51,7 @@ func TestUsersAndRolesSurviveSnapshot(t *testing.T) {
 	assert.NotNil(t, before.Access.User("ann"), "earlier views keep what they had")
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		a := s.View().Access
-		assert.Equal(t, &access.Access{
+		assert.EqualExportedValues(t, &access.Access{
 			Revision: 2,
 			Enabled:  true,
 			Users:    first.Users[1:],
@@ -215,7 +215,7 @@ func TestOptionalAccessFieldsSurviveSnapshot(t *testing.T) {
 	a.Tokens[0].Creator = "ann"
 	l.must(NewReplaceAccess(a))
 	a.Revision = 1
-	assert.Equal(t, a, restored(t, snapshotBytes(t, l.s)).Access())
+	assert.EqualExportedValues(t, a, restored(t, snapshotBytes(t, l.s)).Access())
 }
 
 const loginTTL = 600 * clustertime.Second
@@ -262,6 +262,23 @@ func TestPermissionsOnLeasedKeysAreCheckedAtApplyTime(t *testing.T) {
 	}
 	assert.Equal(t, []int64{60}, results[0].V3.TTLs)
 	assert.Equal(t, []int64{DeniedTTL}, results[3].V3.TTLs)
+}
+
+func TestOnlyCommandsWithLeasesUseRoles(t *testing.T) {
+	header := V3Header{Restricted: true}
+	leased := &mvcc.Put{Key: "k", Lease: 1}
+	for command, want := range map[V3Command]bool{
+		&V3Write{V3Header: header, Op: &mvcc.Put{Key: "k"}}: false,
+		&V3Write{Op: leased}:                                               false,
+		&V3Write{V3Header: header, Op: leased}:                             true,
+		&V3Write{V3Header: header, Op: &mvcc.Txn{Else: []mvcc.Op{leased}}}: true,
+		&GrantLease{V3Header: header}:                                      true,
+		&RenewLeases{V3Header: header}:                                     true,
+		&RevokeLease{V3Header: header}:                                     true,
+		&Revert{V3Header: header}:                                          true,
+	} {
+		assert.Equal(t, want, UsesRoles(command), "%#v", command)
+	}
 }
 
 // grantAs returns a grant of a lease by a user or token without the root role.

@@ -116,7 +116,8 @@ type V3Header struct {
 	// Restricted is set if the proposer lacks the root role. The command may then use a lease only if Roles may write
 	// its keys; see ErrLeaseDenied. The proposer checks all other permissions, which do not depend on the keys.
 	Restricted bool
-	Roles      []string
+	// Roles may be omitted unless [UsesRoles] reports true.
+	Roles []string
 	// ClientName and ClientAddress are recorded as the author of the command's changes; see [author.Author].
 	ClientName, ClientAddress string
 }
@@ -132,7 +133,7 @@ func (h *V3Header) fields(c *codec) {
 	number(c, &h.AccessRevision)
 	if h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
 		c.flags(&h.Restricted)
-		list(c, &h.Roles, access.MaxBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
+		list(c, &h.Roles, access.MaxBytes, func(name *string) { c.sharedText("role", name, MaxNameBytes) })
 	}
 	c.sharedText("client name", &h.ClientName, author.MaxBytes)
 	c.sharedText("client address", &h.ClientAddress, author.MaxBytes)

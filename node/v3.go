@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"holdfast/internal/fair"
@@ -107,12 +106,8 @@ func (v *V3) authorize(a *access.Access, allowed func(*permissions) bool) error 
 	}
 	if v.permissions.access != a { // the cached permissions are out of date
 		roles := v.identity.Roles(a)
-		v.permissions = permissions{
-			V3Scope:    a.V3Scope(roles),
-			access:     a,
-			roles:      roles,
-			restricted: !slices.Contains(roles, access.RootName),
-		}
+		scope := a.V3Scope(roles)
+		v.permissions = permissions{V3Scope: scope, access: a, roles: roles, restricted: !scope.Root}
 	}
 
 	if v.permissions.restricted && !allowed(&v.permissions) {
@@ -302,7 +297,6 @@ func (v *V3) prepare(command kernel.V3Command) {
 	header := command.Header()
 	*header = kernel.V3Header{
 		Restricted:    v.permissions.restricted,
-		Roles:         v.permissions.roles,
 		ClientName:    clipAuthor(v.caller.certificateName()),
 		ClientAddress: clipAuthor(v.caller.address()),
 	}
@@ -312,6 +306,9 @@ func (v *V3) prepare(command kernel.V3Command) {
 	}
 	if write, ok := command.(*kernel.V3Write); ok && mvcc.Scans(write.Op) {
 		write.MaxScan = v.m.Applied().V3.Keys.EstimateScan(write.Op)
+	}
+	if kernel.UsesRoles(command) { // a long list of roles would otherwise dominate the log entry
+		header.Roles = v.permissions.roles
 	}
 	if grant, ok := command.(*kernel.GrantLease); ok && header.Restricted {
 		grant.Owner = v.identity.Name()

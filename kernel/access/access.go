@@ -36,6 +36,8 @@ type Access struct {
 	Users  []User
 	Roles  []Role
 	Tokens []Token
+
+	index *index // derived from Roles; nil until the kernel installs this version
 }
 
 // User is an account that clients authenticate as.
@@ -92,6 +94,7 @@ func (a *Access) WithUser(u User) *Access {
 func (a *Access) WithRole(r Role) *Access {
 	next := *a
 	next.Roles = sorted.Upsert(a.Roles, r, r.Name, compareRole)
+	next.index = nil
 	return &next
 }
 
@@ -113,6 +116,7 @@ func (a *Access) WithoutRole(name string) *Access {
 
 	// The slices are shared with a, so they are cloned before they are changed.
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
+	next.index = nil
 	next.Users = slices.Clone(a.Users)
 	for i := range next.Users {
 		u := &next.Users[i]
@@ -121,9 +125,10 @@ func (a *Access) WithoutRole(name string) *Access {
 	return next
 }
 
-// Successor returns a copy of next with its revision set to a.Revision + 1.
+// Successor returns a copy of next with its revision set to a.Revision + 1, and with its permissions indexed.
 func (a *Access) Successor(next Access) *Access {
 	next.Revision = a.Revision + 1
+	next.index = newIndex(&next)
 	return &next
 }
 

@@ -206,6 +206,9 @@ func ReadRecord(r *wire.Reader) *Access {
 	}
 	a := readAccess(r)
 	a.Revision = revision
+	if r.Err == nil {
+		a.index = newIndex(a)
+	}
 	return a
 }
 

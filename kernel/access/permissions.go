@@ -1,10 +1,6 @@
 package access
 
-import (
-	"strings"
-
-	"holdfast/kernel/mvcc"
-)
+import "holdfast/kernel/mvcc"
 
 // Scope is what a set of roles may access at a path. The pattern "/app" grants Self on /app, "/app/*" grants Below, and
 // "/app*" grants both.
@@ -17,40 +13,23 @@ type Scope struct {
 
 // MayRead returns what roles may read at a path.
 func (a *Access) MayRead(roles []string, path string) Scope {
-	return a.scope(roles, path, func(r *Role) []string { return r.Read })
+	g := a.grantsOf(roles)
+	return scopeAt(path, g.set(readPaths), g.set(readPrefixes))
 }
 
 // MayWrite returns what roles may write at a path.
 func (a *Access) MayWrite(roles []string, path string) Scope {
-	return a.scope(roles, path, func(r *Role) []string { return r.Write })
+	g := a.grantsOf(roles)
+	return scopeAt(path, g.set(writePaths), g.set(writePrefixes))
 }
 
-// scope returns what the roles together may access at a v2 path. patternsOf selects either the read or the write
-// patterns of a role.
-func (a *Access) scope(roles []string, path string, patternsOf func(*Role) []string) (granted Scope) {
-	for _, name := range roles {
-		if name == RootName {
-			return Scope{Self: true, Below: true}
-		}
-		role := a.Role(name)
-		if role == nil {
-			continue
-		}
-		for _, pattern := range patternsOf(role) {
-			prefix, wildcard := strings.CutSuffix(pattern, "*")
-			if wildcard && strings.HasPrefix(path, prefix) {
-				return Scope{Self: true, Below: true}
-			}
-			if pattern == path {
-				granted.Self = true
-			}
-			// "/app/*" covers everything in /app, but not /app itself.
-			if wildcard && path != "/" && prefix == path+"/" {
-				granted.Below = true
-			}
-		}
+// scopeAt returns what the patterns without and with a wildcard together grant at a v2 path.
+func scopeAt(path string, paths, prefixes mvcc.SpanSet) Scope {
+	if prefixes.Contains(path) {
+		return Scope{Self: true, Below: true}
 	}
-	return granted
+	// "/app/*" covers everything in /app, but not /app itself.
+	return Scope{Self: paths.Contains(path), Below: path != "/" && prefixes.Contains(path+"/")}
 }
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.
@@ -60,32 +39,22 @@ type RangePermission struct {
 }
 
 // V3Scope is the set of v3 keys that some roles may read and write. The zero value allows nothing.
-type V3Scope struct{ Read, Write mvcc.SpanSet }
+type V3Scope struct {
+	Read, Write mvcc.SpanSet
+	// Root is set if one of the roles is the root role.
+	Root bool
+}
 
 // FullV3Scope is the scope of the root role.
-var FullV3Scope = V3Scope{Read: mvcc.Union(mvcc.All), Write: mvcc.Union(mvcc.All)}
+var FullV3Scope = V3Scope{Read: everything, Write: everything, Root: true}
 
 // V3Scope returns the union of the roles' permissions for v3 keys.
 func (a *Access) V3Scope(roles []string) V3Scope {
-	var read, write []mvcc.Span
-	for _, name := range roles {
-		if name == RootName {
-			return FullV3Scope
-		}
-		r := a.Role(name)
-		if r == nil {
-			continue
-		}
-		for _, permission := range r.Ranges {
-			if permission.Read {
-				read = append(read, permission.Span)
-			}
-			if permission.Write {
-				write = append(write, permission.Span)
-			}
-		}
+	g := a.grantsOf(roles)
+	if len(g) == 1 && g[0] == &rootGrants {
+		return FullV3Scope
 	}
-	return V3Scope{Read: mvcc.Union(read...), Write: mvcc.Union(write...)}
+	return V3Scope{Read: g.set(readKeys), Write: g.set(writeKeys)}
 }
 
 // Allows reports whether the scope covers an operation. As in etcd, a comparison is a read, and a transaction needs the

@@ -43,47 +43,91 @@ func reaches(a, b string) bool {
 
 // SpanSet is an immutable union of spans. The zero value is empty.
 type SpanSet struct {
-	spans []Span // sorted, with explicit ends; they neither overlap nor touch
+	layers []layer // none is empty, and sets share them
 }
 
+// layer is a sorted list of spans with explicit ends, which neither overlap nor touch.
+type layer []Span
+
 // Union returns the set of the keys that any of the spans selects. No span may have an empty Key.
-func Union(spans ...Span) (set SpanSet) {
-	byKey := func(a, b Span) int { return strings.Compare(a.Key, b.Key) }
-	for _, s := range slices.SortedFunc(slices.Values(spans), byKey) {
+func Union(spans ...Span) SpanSet {
+	spans = slices.Clone(spans)
+	slices.SortFunc(spans, func(a, b Span) int { return strings.Compare(a.Key, b.Key) })
+	merged := spans[:0]
+	for _, s := range spans {
 		if !s.Contains(s.Key) {
 			continue // empty
 		}
 		// Extend the last span of the set if s overlaps or touches it.
-		last := len(set.spans) - 1
-		joinsLast := last >= 0 && (set.spans[last].Contains(s.Key) || set.spans[last].End == s.Key)
+		last := len(merged) - 1
+		joinsLast := last >= 0 && (merged[last].Contains(s.Key) || merged[last].End == s.Key)
 		if !joinsLast {
-			set.spans = append(set.spans, Span{Key: s.Key, End: s.end()})
-		} else if reaches(s.end(), set.spans[last].End) {
-			set.spans[last].End = s.end()
+			merged = append(merged, Span{Key: s.Key, End: s.end()})
+		} else if reaches(s.end(), merged[last].End) {
+			merged[last].End = s.end()
 		}
 	}
-	return set
+	if len(merged) == 0 {
+		return SpanSet{}
+	}
+	return SpanSet{layers: []layer{merged}}
+}
+
+// Overlay returns the union of sets without copying their spans. A lookup in the result searches each of the sets.
+func Overlay(sets ...SpanSet) SpanSet {
+	layers := make([]layer, 0, len(sets))
+	for _, set := range sets {
+		layers = append(layers, set.layers...)
+	}
+	return SpanSet{layers: layers}
+}
+
+// Flatten returns a copy of the set in which a lookup takes a single search.
+func (set SpanSet) Flatten() SpanSet { return Union(slices.Concat(set.layers...)...) }
+
+// Len returns the number of spans that the set stores.
+func (set SpanSet) Len() (spans int) {
+	for _, l := range set.layers {
+		spans += len(l)
+	}
+	return spans
+}
+
+// Contains reports whether a key is in the set.
+func (set SpanSet) Contains(key string) bool {
+	_, ok := set.find(key)
+	return ok
 }
 
 // Covers reports whether the set contains every key that s selects. A span that selects nothing is covered only if
 // its Key is.
 func (set SpanSet) Covers(s Span) bool {
 	found, ok := set.find(s.Key)
-	return ok && reaches(found.End, s.end())
-}
-
-// HasRange reports whether the set contains more than a list of single keys.
-func (set SpanSet) HasRange() bool {
-	return slices.ContainsFunc(set.spans, func(s Span) bool { return s.End != Span{Key: s.Key}.end() })
-}
-
-// find returns the span that contains a key.
-func (set SpanSet) find(key string) (Span, bool) {
-	i := sort.Search(len(set.spans), func(i int) bool { return set.spans[i].Key > key })
-	if i == 0 || !set.spans[i-1].Contains(key) {
-		return Span{}, false
+	for ok && !s.Single() && !reaches(found.End, s.End) {
+		found, ok = set.find(found.End) // a span of another layer may continue it
 	}
-	return set.spans[i-1], true
+	return ok
+}
+
+// HasRange reports whether the set contains more than a list of single keys. Two adjacent keys count as a range.
+func (set SpanSet) HasRange() bool {
+	for _, l := range set.layers {
+		if slices.ContainsFunc(l, func(s Span) bool { return s.End != Span{Key: s.Key}.end() }) {
+			return true
+		}
+	}
+	return len(set.layers) > 1 && set.Flatten().HasRange()
+}
+
+// find returns a span that contains a key.
+func (set SpanSet) find(key string) (Span, bool) {
+	for _, l := range set.layers {
+		i := sort.Search(len(l), func(i int) bool { return l[i].Key > key })
+		if i > 0 && l[i-1].Contains(key) {
+			return l[i-1], true
+		}
+	}
+	return Span{}, false
 }
 
 // CoversLease reports whether the set contains every key that is attached to a lease in a store. It takes one lookup

@@ -33,7 +33,14 @@ func TestSpanSetCoversExactlyItsKeys(t *testing.T) {
 		outside := func(key string) bool {
 			return !slices.ContainsFunc(granted, func(s Span) bool { return s.Contains(key) })
 		}
-		set := Union(granted...)
+		var parts []SpanSet
+		for part := range slices.Chunk(granted, rapid.IntRange(1, 6).Draw(t, "spans per layer")) {
+			parts = append(parts, Union(part...))
+		}
+		set := Overlay(parts...)
+		require.Equal(t, Union(granted...), set.Flatten())
+		require.Equal(t, Union(granted...).HasRange(), set.HasRange())
+		require.Equal(t, !outside(wanted.Key), set.Contains(wanted.Key))
 		require.Equal(t, !outside(wanted.Key) &&
 			!slices.ContainsFunc(universe, func(key string) bool { return wanted.Contains(key) && outside(key) }),
 			set.Covers(wanted))
