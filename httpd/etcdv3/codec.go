@@ -41,8 +41,19 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).piece
 
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	v.(*incoming).data = data.MaterializeToBuffer(mem.DefaultBufferPool())
+	v.(*incoming).data = data.MaterializeToBuffer(requestPool(data.Len()))
 	return nil
+}
+
+// mediumBuffers has the sizes that gRPC's default pool lacks, which clears 1 MiB for any request above 32 KiB.
+var mediumBuffers = mem.NewTieredBufferPool(64<<10, 128<<10, 256<<10, 512<<10)
+
+// requestPool returns the pool with the smallest buffer for a request.
+func requestPool(size int) mem.BufferPool {
+	if 32<<10 < size && size <= 512<<10 {
+		return mediumBuffers
+	}
+	return mem.DefaultBufferPool()
 }
 
 // free releases the request's data, if it has any.
