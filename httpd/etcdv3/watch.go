@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"holdfast/httpd"
@@ -37,7 +38,14 @@ func serveWatch(c *call) error {
 	defer watches.Close()
 	w := &watchCall{call: c, watches: watches}
 	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
-	progress := time.NewTicker(c.server.cfg.ProgressInterval)
+
+	// Every event pays for each case of the select, so the rare causes wake the stream instead of having their own.
+	defer context.AfterFunc(ctx, watches.Wake)()
+	var progressDue atomic.Bool
+	progress := time.AfterFunc(c.server.cfg.ProgressInterval, func() {
+		progressDue.Store(true)
+		watches.Wake()
+	})
 	defer progress.Stop()
 
 	deliver := w.deliver
@@ -50,11 +58,14 @@ func serveWatch(c *call) error {
 				requests = nil // the client has closed its side
 			}
 		case <-watches.Ready():
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if progressDue.Swap(false) {
+				progress.Reset(c.server.cfg.ProgressInterval)
+				watches.Tick()
+			}
 			err = watches.Poll(deliver)
-		case <-progress.C:
-			watches.Tick()
-		case <-ctx.Done():
-			err = context.Cause(ctx)
 		}
 		c.key = "" // its memory is no longer counted if the watch was rejected or canceled
 	}

@@ -147,7 +147,8 @@ func (w *v3Watch) verify(slot int, changedKeys []string) error {
 	return nil
 }
 
-// Stream is a set of v3 watches whose responses are delivered in one sequence. Only one goroutine may use it at a time.
+// Stream is a set of v3 watches whose responses are delivered in one sequence. Only one goroutine may use it at a time,
+// except for [Stream.Wake].
 type Stream struct {
 	hub     *V3Hub
 	client  load.Client
@@ -174,6 +175,9 @@ func (h *V3Hub) NewStream(client load.Client) *Stream {
 
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
+
+// Wake makes [Stream.Ready] receive a value. It may be called from any goroutine.
+func (s *Stream) Wake() { wait.Signal(s.ready) }
 
 // Add starts a watch. It returns the watch's ID and the current revision. If Start is 0, the watch begins after that
 // revision. If Start has been compacted, compacted is the store's compacted revision, and the watch has already ended.
