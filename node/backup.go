@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/backup"
 	"holdfast/node/backup/schedule"
 	"holdfast/node/backup/tables"
 	"holdfast/node/internal/replica"

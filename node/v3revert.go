@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -150,7 +151,11 @@ func (v *V3) Revert(ctx context.Context, plan *RevertPlan) (Reverted, error) {
 		reverted.Revision = e.KV.Mod
 		delete(pending, e.KV.Key)
 	}
-	keys := v.m.Applied().V3.Keys
+	view := v.m.Applied()
+	if view.DataDropped && len(pending) > 0 {
+		return Reverted{}, fmt.Errorf("%w: the member began to install a snapshot before it could compare the remaining keys", ErrUnknown)
+	}
+	keys := view.V3.Keys
 	for key, e := range pending {
 		step := repair.Rule{}.Plan(repair.Step{Key: key, From: repair.VersionOf(keys.Get(key)), To: repair.VersionOf(e.Prev)})
 		if step.Action != repair.Unchanged { // otherwise an earlier attempt may have reverted it
