@@ -73,11 +73,11 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 // HoldState registers that the caller will keep a version of the store for as long as a client takes to read it. If the member
 // needs that memory, it calls abort in a new goroutine, which should close the client's connection. The caller must call release.
 func (m *Member) HoldState(abort func()) (release func()) {
-	held, release := m.replica.HoldState(context.Background())
+	held, releaseHeld := m.replica.HoldState(context.Background())
 	stop := context.AfterFunc(held, abort)
 	return func() {
 		stop()
-		release()
+		releaseHeld()
 	}
 }
 
