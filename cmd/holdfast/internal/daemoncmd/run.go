@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"os/signal"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -47,6 +48,9 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	debug.SetMemoryLimit(int64(limit.Heap))
 	pacer := memory.PaceCollector()
 	pacer.BeginLoading()
+	if !o.Pprof {
+		runtime.MemProfileRate = 0 // nothing can read the samples
+	}
 
 	// Load the certificates, and prepare the networks for clients and peers.
 	network := clientNetwork{Network: transport.TCP()}
