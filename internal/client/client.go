@@ -429,17 +429,32 @@ func (c *Client) start(ctx context.Context, method, url string, content body) (*
 	return response, withoutURL(err)
 }
 
-// readResponse reads a response. An oversized body results in an error rather than being truncated.
-func readResponse(response *http.Response, endpoint string) (Response, error) {
+// readBody calls read with the body of a response, and describes its error. An oversized body results in an error rather
+// than being truncated.
+func readBody(response *http.Response, endpoint string, read func(io.Reader) error) error {
+	tooLarge := &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, tooLarge: true}
 	if response.ContentLength > MaxResponseBytes {
-		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, tooLarge: true}
+		return tooLarge
 	}
-	body, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes+1))
+	err := read(http.MaxBytesReader(nil, response.Body, MaxResponseBytes))
+	if _, exceeded := errors.AsType[*http.MaxBytesError](err); exceeded {
+		return tooLarge
+	}
 	if err != nil {
-		return Response{}, fmt.Errorf("truncated response: %w", withoutURL(err))
+		return fmt.Errorf("truncated response: %w", withoutURL(err))
 	}
-	if len(body) > MaxResponseBytes {
-		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, tooLarge: true}
+	return nil
+}
+
+// readResponse reads a whole response.
+func readResponse(response *http.Response, endpoint string) (Response, error) {
+	var body []byte
+	err := readBody(response, endpoint, func(r io.Reader) (err error) {
+		body, err = io.ReadAll(r)
+		return err
+	})
+	if err != nil {
+		return Response{}, err
 	}
 	return Response{
 		Status:   response.StatusCode,

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 
@@ -17,7 +18,7 @@ const (
 	safePageKeys = 16
 	maxPageKeys  = 10_000
 	// maxPageValues is lower, because values vary much more in size than keys do.
-	maxPageValues   = 500
+	maxPageValues   = 2_000
 	targetPageBytes = 8 << 20
 )
 
@@ -29,11 +30,13 @@ func (c *Client) RangeV3(ctx context.Context, request *pb.RangeRequest, visit fu
 		pageKeys, maxKeys = maxPageKeys, maxPageKeys
 	}
 	remaining := cmp.Or(request.Limit, math.MaxInt64)
-	for {
+	for isFirst := true; ; isFirst = false {
 		request.Limit = min(remaining, int64(pageKeys))
 		page := new(pb.RangeResponse)
 		err := c.ReadV3(ctx, "kv/range", request, page)
-		if isTooLarge(err) && pageKeys > safePageKeys {
+		// Values that are much larger than those of the previous page can also exceed the timeout.
+		isTooSlow := !isFirst && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded)
+		if (isTooLarge(err) || isTooSlow) && pageKeys > safePageKeys {
 			pageKeys, maxKeys = safePageKeys, max(pageKeys/4, safePageKeys)
 			continue
 		}

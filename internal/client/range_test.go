@@ -1,9 +1,11 @@
 package client
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -48,4 +50,39 @@ func TestRangePagesAdaptToValueSize(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, []string{"a", "b", "c"}, keys)
+}
+
+func TestRangeRetriesSlowPageWithFewerKeys(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		slowFrom   int // the limit from which a request times out
+		keysOnly   bool
+		wantLimits []int
+		wantErr    error
+	}{
+		{name: "later page", slowFrom: maxPageValues, wantLimits: []int{safePageKeys, maxPageValues, safePageKeys}},
+		{name: "first page", keysOnly: true, wantLimits: []int{maxPageKeys}, wantErr: context.DeadlineExceeded},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var limits []int
+				client := inMemory(t, time.Second, func(w http.ResponseWriter, r *http.Request) {
+					var request struct {
+						Limit int `json:",string"`
+					}
+					assert.NoError(t, json.NewDecoder(r.Body).Decode(&request))
+					limits = append(limits, request.Limit)
+					if request.Limit >= c.slowFrom {
+						<-r.Context().Done()
+						return
+					}
+					assert.NoError(t, EncodeV3(w, &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Key: []byte("a")}}, More: len(limits) == 1}))
+				})
+				err := client.RangeV3(t.Context(), &pb.RangeRequest{KeysOnly: c.keysOnly}, func(*pb.RangeResponse) {})
+				synctest.Wait()
+				assert.ErrorIs(t, err, c.wantErr)
+				assert.Equal(t, c.wantLimits, limits)
+			})
+		})
+	}
 }

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -32,19 +34,45 @@ func (c *Client) ReadV3(ctx context.Context, method string, request, response pr
 	if deadline, ok := ctx.Deadline(); ok {
 		withShorterTimeout.timeout = min(c.timeout, time.Until(deadline))
 	}
-	_, err = tryEndpoints(ctx, &withShorterTimeout, func(endpoint string, timeout time.Duration) (Response, error) {
+	_, err = tryEndpoints(ctx, &withShorterTimeout, func(endpoint string, timeout time.Duration) (proto.Message, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		resp, err := c.roundTrip(ctx, http.MethodPost, endpoint, "/v3/"+method, content)
-		if unknown, ok := errors.AsType[*UnknownOutcomeError](err); ok {
-			err = unknown.Err // the request is a POST, but it is safe to repeat
-		}
+		received, err := c.start(ctx, http.MethodPost, endpoint+"/v3/"+method, content)
 		if err != nil {
-			return resp, err
+			return nil, err
 		}
-		return resp, resp.decodeV3(response)
+		defer received.Body.Close()
+		return response, receiveV3(received, endpoint, response)
 	})
 	return err
+}
+
+// receiveBufferBytes is the size from which a response is decoded while it arrives. Errors are shorter.
+const receiveBufferBytes = 64 << 10
+
+// receiveV3 reads and decodes a response. A long response is never in memory as a whole, and the member can encode its end
+// while the client decodes its beginning.
+func receiveV3(response *http.Response, endpoint string, message proto.Message) error {
+	var invalid error
+	err := readBody(response, endpoint, func(body io.Reader) error {
+		buffered := bufio.NewReaderSize(body, receiveBufferBytes)
+		start, err := buffered.Peek(receiveBufferBytes)
+		r := Response{Status: response.StatusCode, Body: start, Endpoint: endpoint}
+		if err == io.EOF { // never wrapped
+			invalid = r.decodeV3(message)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		r.Body = bytes.Clone(start[:snippetBytes])
+		if !isSuccess(r.Status) || decodeBody(buffered, message) != nil {
+			invalid = r.protocolError()
+		}
+		_, err = io.Copy(io.Discard, buffered) // returns any failure to read again
+		return err
+	})
+	return cmp.Or(err, invalid)
 }
 
 // WriteV3 calls a method that modifies the store, such as "kv/txn". It fails over like [Client.Write].
@@ -76,34 +104,25 @@ func protoBody(request proto.Message) (body, error) {
 	return textBody("application/json", string(text)), nil
 }
 
-// decodeV3 decodes a response, or one message of a stream. The gateway wraps each message of a stream in an object with
-// either a result or an error.
+// decodeV3 decodes a response, or one message of a stream.
 func (r Response) decodeV3(response proto.Message) error {
-	var envelope struct {
-		Result json.RawMessage
-		Error  *struct {
+	if isSuccess(r.Status) && unmarshalV3(r.Body, response) == nil {
+		return nil
+	}
+	var stream struct {
+		Error *struct {
 			Message string
 			Status  int `json:"http_code"`
 		}
 	}
-	if json.Unmarshal(r.Body, &envelope) == nil && envelope.Error != nil {
+	if json.Unmarshal(r.Body, &stream) == nil && stream.Error != nil {
 		return &StoreError{
-			Message:  envelope.Error.Message,
-			Status:   cmp.Or(envelope.Error.Status, http.StatusServiceUnavailable),
+			Message:  stream.Error.Message,
+			Status:   cmp.Or(stream.Error.Status, http.StatusServiceUnavailable),
 			Endpoint: r.Endpoint,
 		}
 	}
-	if err := r.err(); err != nil {
-		return err
-	}
-	if envelope.Result != nil {
-		r.Body = envelope.Result
-	}
-	options := protojson.UnmarshalOptions{DiscardUnknown: true}
-	if options.Unmarshal(r.Body, response) != nil {
-		return r.protocolError()
-	}
-	return nil
+	return cmp.Or(r.err(), r.protocolError())
 }
 
 // Is reports whether target is an rpctypes.EtcdError with the same message as e.
