@@ -1,9 +1,9 @@
 package ctl
 
 import (
+	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -18,7 +18,6 @@ import (
 	"github.com/urfave/cli/v3"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -72,35 +71,61 @@ func printV3(cmd *cli.Command, response proto.Message, text string) error {
 	if outputFormat(cmd) != cmdline.FormatJSON {
 		return write(cmd.Root().Writer, []byte(text))
 	}
-	encoded, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(response)
+	return printJSONV3(cmd, response)
+}
+
+// printJSONV3 prints each message on its own line, in the format of the JSON gateway.
+func printJSONV3[M proto.Message](cmd *cli.Command, messages ...M) error {
+	out := bufio.NewWriterSize(rawOutput(cmd.Root().Writer), outputBatchBytes)
+	var err error
+	for _, message := range messages {
+		err = cmp.Or(err, client.EncodeV3(out, message), out.WriteByte('\n'))
+	}
+	if err := out.Flush(); err != nil { // also the cause of any earlier failure to write
+		return outputError(err)
+	}
 	if err != nil {
 		return fmt.Errorf("encode response: %w", err)
 	}
-	return printJSON(cmd.Root().Writer, json.RawMessage(encoded)) // removes protojson's random white space
+	return nil
 }
 
-// formatV3 formats keys for output. The simple format is etcdctl's. revision is the store revision of the response.
-// ttls holds the remaining seconds of the leases, and may be nil.
-func formatV3(cmd *cli.Command, revision int64, ttls map[int64]int64, kvs ...*mvccpb.KeyValue) string {
-	var text strings.Builder
+// keyFormat formats v3 keys as text. The simple format is etcdctl's.
+type keyFormat struct {
+	valueOnly, extended bool
+	revision            int64           // the store revision of the response
+	ttls                map[int64]int64 // the remaining seconds of the leases; may be nil
+}
+
+// keyFormatOf returns the format that the flags select, for the keys in a response with the given header.
+func keyFormatOf(cmd *cli.Command, header *pb.ResponseHeader) keyFormat {
+	return keyFormat{
+		valueOnly: cmd.Bool("print-value-only"),
+		extended:  outputFormat(cmd) == cmdline.FormatExtended,
+		revision:  header.GetRevision(),
+	}
+}
+
+// append appends kvs to text.
+func (f keyFormat) append(text []byte, kvs ...*mvccpb.KeyValue) []byte {
 	for _, kv := range kvs {
-		key := printableKey(string(kv.GetKey()))
 		switch {
 		case kv == nil: // the previous version of a new key
-		case cmd.Bool("print-value-only"):
-			fmt.Fprintf(&text, "%s\n", kv.Value)
-		case outputFormat(cmd) == cmdline.FormatExtended:
-			fmt.Fprintf(&text, "Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\n",
-				key, kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
-			if ttl, ok := ttls[kv.Lease]; ok {
-				fmt.Fprintf(&text, "TTL: %d\n", ttl)
+			continue
+		case f.valueOnly:
+		case f.extended:
+			text = fmt.Appendf(text, "Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\n",
+				printableKey(string(kv.Key)), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease)
+			if ttl, ok := f.ttls[kv.Lease]; ok {
+				text = fmt.Appendf(text, "TTL: %d\n", ttl)
 			}
-			fmt.Fprintf(&text, "Revision: %d\n\n%s\n", revision, kv.Value)
+			text = fmt.Appendf(text, "Revision: %d\n\n", f.revision)
 		default:
-			fmt.Fprintf(&text, "%s\n%s\n", key, kv.Value)
+			text = appendLine(text, printableKey(string(kv.Key)))
 		}
+		text = appendLine(text, kv.Value)
 	}
-	return text.String()
+	return text
 }
 
 // readRange reads a range page by page at one revision, and returns the pages as one response.
@@ -148,14 +173,19 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 		warnEmpty(cmd, hintV2(ctx, c, args[0]))
 	}
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSONV3(cmd, response)
+	}
 	decodeValues(cmd, response.Kvs)
-	var ttls map[int64]int64
-	if outputFormat(cmd) == cmdline.FormatExtended {
-		if ttls, err = leaseTTLs(ctx, c, response.Kvs); err != nil {
+	format := keyFormatOf(cmd, response.Header)
+	if format.extended {
+		if format.ttls, err = leaseTTLs(ctx, c, response.Kvs); err != nil {
 			return requestError(describeV3(cmd), c, err)
 		}
 	}
-	return printV3(cmd, response, formatV3(cmd, response.GetHeader().GetRevision(), ttls, response.Kvs...))
+	return writeEach(cmd.Root().Writer, response.Kvs, func(text []byte, kv *mvccpb.KeyValue) []byte {
+		return format.append(text, kv)
+	})
 }
 
 // checkGetFlags rejects contradictory output options.
@@ -174,7 +204,7 @@ func checkGetFlags(cmd *cli.Command) error {
 // decodeValues replaces values with their readable form if --decode is set. On a terminal, that is the default for
 // Kubernetes' binary formats.
 func decodeValues(cmd *cli.Command, kvs []*mvccpb.KeyValue) {
-	automatic := !cmd.IsSet("decode") && isTerminal(cmd.Root().Writer) && outputFormat(cmd) != cmdline.FormatJSON
+	automatic := !cmd.IsSet("decode") && isTerminal(cmd.Root().Writer)
 	if !cmd.Bool("decode") && !automatic {
 		return
 	}
@@ -241,11 +271,12 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if len(response.Kvs) == 0 {
 		warnEmpty(cmd, hintV2(ctx, c, cmd.Args().First()))
 	}
-	var text strings.Builder
-	for _, kv := range response.Kvs {
-		text.WriteString(printableKey(string(kv.Key)) + "\n")
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSONV3(cmd, response)
 	}
-	return printV3(cmd, response, text.String())
+	return writeEach(cmd.Root().Writer, response.Kvs, func(text []byte, kv *mvccpb.KeyValue) []byte {
+		return appendLine(text, printableKey(string(kv.Key)))
+	})
 }
 
 // writeV3 executes op if the conditions in the named flags hold.
@@ -340,7 +371,8 @@ func putV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s\n", printableKey(key), revision, lease, value)
 	}
 	previous := response.Responses[0].GetResponsePut().GetPrevKv()
-	return printV3(cmd, &pb.PutResponse{Header: response.Header, PrevKv: previous}, text+formatV3(cmd, revision, nil, previous))
+	text += string(keyFormatOf(cmd, response.Header).append(nil, previous))
+	return printV3(cmd, &pb.PutResponse{Header: response.Header, PrevKv: previous}, text)
 }
 
 // createdAt reports whether a key is known to have been created at a revision. This is a separate request, because a
@@ -397,6 +429,6 @@ func delV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return v3NotFoundError(ctx, cmd, c)
 	}
 	result.Header = response.Header
-	previous := formatV3(cmd, response.GetHeader().GetRevision(), nil, result.PrevKvs...)
+	previous := keyFormatOf(cmd, response.Header).append(nil, result.PrevKvs...)
 	return printV3(cmd, result, fmt.Sprintf("%d\n%s", result.Deleted, previous))
 }

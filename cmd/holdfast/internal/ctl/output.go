@@ -116,9 +116,38 @@ func (j *jsonOutput) finish(succeeded bool) error {
 // fails too.
 func write(w io.Writer, text []byte) error {
 	if _, err := w.Write(text); err != nil {
-		return commandError("output", "standard output", err, "check for a full disk or a closed pipe")
+		return outputError(err)
 	}
 	return nil
+}
+
+// outputError describes a failure to write command output.
+func outputError(err error) error {
+	return commandError("output", "standard output", err, "check for a full disk or a closed pipe")
+}
+
+// outputBatchBytes is the size of the writes in which a long output is printed.
+const outputBatchBytes = 64 << 10
+
+// writeEach writes the text that format appends for each item. It collects the text of many items for each write, without
+// a second copy of a long list in memory. It never splits an item, because escapedOutput needs whole characters.
+func writeEach[T any](w io.Writer, items []T, format func([]byte, T) []byte) error {
+	var text []byte
+	for _, item := range items {
+		if len(text) >= outputBatchBytes {
+			if err := write(w, text); err != nil {
+				return err
+			}
+			text = text[:0]
+		}
+		text = format(text, item)
+	}
+	return write(w, text)
+}
+
+// appendLine appends line and a newline to text.
+func appendLine[T string | []byte](text []byte, line T) []byte {
+	return append(append(text, line...), '\n')
 }
 
 func printJSON(w io.Writer, value any) error {

@@ -64,14 +64,26 @@ func watchV3(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return followV3(ctx, cmd, args[0], func(event *mvccpb.Event, revision int64) error {
-		return printV3(cmd, event, event.Type.String()+"\n"+formatV3(cmd, revision, nil, event.PrevKv, event.Kv))
+	return followV3(ctx, cmd, args[0], func(_ context.Context, response *pb.WatchResponse) error {
+		return printEventsV3(cmd, response)
 	})
 }
 
-// followV3 calls handle with each event of a key and the store revision, until handle returns an error. It returns nil
-// on SIGINT. With --once, it stops after a whole revision, so that a script can continue with the next one.
-func followV3(ctx context.Context, cmd *cli.Command, name string, handle func(*mvccpb.Event, int64) error) error {
+// printEventsV3 prints the events of a response. With --json, each is a document on its own line.
+func printEventsV3(cmd *cli.Command, response *pb.WatchResponse) error {
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return printJSONV3(cmd, response.Events...)
+	}
+	format := keyFormatOf(cmd, response.Header)
+	return writeEach(cmd.Root().Writer, response.Events, func(text []byte, event *mvccpb.Event) []byte {
+		return format.append(appendLine(text, event.Type.String()), event.PrevKv, event.Kv)
+	})
+}
+
+// followV3 calls handle with each response that has events of a key, until handle returns an error. On SIGINT, it cancels
+// the context of handle and returns nil. With --once, it stops after a whole revision, so that a script can continue with
+// the next one.
+func followV3(ctx context.Context, cmd *cli.Command, name string, handle func(context.Context, *pb.WatchResponse) error) error {
 	key, end, err := v3Range(cmd, []string{name})
 	if err != nil {
 		return err
@@ -95,17 +107,17 @@ func followV3(ctx context.Context, cmd *cli.Command, name string, handle func(*m
 	once := cmd.Bool("once")
 	var handleErr error
 	err = c.WatchV3(ctx, watch, func(response *pb.WatchResponse) bool {
-		first := response.Events[0].GetKv().GetModRevision()
-		for _, event := range response.Events {
-			if ctx.Err() != nil || (once && event.GetKv().GetModRevision() != first) {
-				return false
-			}
-			handleErr = handle(event, response.GetHeader().GetRevision())
-			if handleErr != nil {
-				return false
-			}
+		if once {
+			first := response.Events[0].GetKv().GetModRevision()
+			response.Events = slices.DeleteFunc(response.Events, func(event *mvccpb.Event) bool {
+				return event.GetKv().GetModRevision() != first
+			})
 		}
-		return !once
+		if ctx.Err() != nil {
+			return false
+		}
+		handleErr = handle(ctx, response)
+		return handleErr == nil && !once
 	})
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return requestError(describeV3(cmd), c, err)
@@ -192,8 +204,15 @@ func execWatchV3(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return followV3(ctx, cmd, key, func(event *mvccpb.Event, _ int64) error {
-		return runForEvent(ctx, cmd, command, printableKey(string(event.GetKv().GetKey())), eventEnvironmentV3(event))
+	return followV3(ctx, cmd, key, func(watchCtx context.Context, response *pb.WatchResponse) error {
+		for _, event := range response.Events {
+			// SIGINT lets the current command finish.
+			err := runForEvent(ctx, cmd, command, printableKey(string(event.GetKv().GetKey())), eventEnvironmentV3(event))
+			if err != nil || watchCtx.Err() != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
