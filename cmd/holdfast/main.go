@@ -14,7 +14,13 @@ import (
 )
 
 func main() {
-	os.Exit(ctl.Execute(context.Background(), newApp(os.Stdin, os.Stdout, os.Stderr), os.Args))
+	restoreGC := delayFirstGC()
+	app := newApp(os.Stdin, os.Stdout, os.Stderr)
+	app.Command(cmdline.AgentCommand).Before = func(ctx context.Context, _ *cli.Command) (context.Context, error) {
+		restoreGC() // a node paces the garbage collector itself
+		return ctx, nil
+	}
+	os.Exit(ctl.Execute(context.Background(), app, os.Args))
 }
 
 func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -89,7 +90,9 @@ func newScrapeCounters() scrapeCounters {
 }
 
 // runtimeMetrics selects the Go runtime's memory metrics to export in addition to the library's defaults.
-var runtimeMetrics = regexp.MustCompile(`^/(gc/heap/(live|goal)|memory/classes/(heap/objects|total)):bytes$`)
+var runtimeMetrics = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^/(gc/heap/(live|goal)|memory/classes/(heap/objects|total)):bytes$`)
+})
 
 // newRegistry returns a registry with all metrics. The process metrics depend on the operating system.
 func newRegistry(read func() scrape, scrapes scrapeCounters) (*prometheus.Registry, error) {
@@ -99,7 +102,7 @@ func newRegistry(read func() scrape, scrapes scrapeCounters) (*prometheus.Regist
 		scrapes.total,
 		scrapes.inFlight,
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(collectors.GoRuntimeMetricsRule{Matcher: runtimeMetrics})),
+		collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(collectors.GoRuntimeMetricsRule{Matcher: runtimeMetrics()})),
 	}
 	for _, c := range allCollectors {
 		if err := registry.Register(c); err != nil {

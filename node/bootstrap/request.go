@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"holdfast/kernel"
@@ -87,7 +88,9 @@ const (
 	defaultRetryTime = 2 * time.Second
 )
 
-var rackID = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$`)
+var rackID = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$`)
+})
 
 // Check returns the first problem that is evident from the request alone, or nil.
 func (r *Request) Check(action string) *Problem {
@@ -123,7 +126,7 @@ func (r *Request) Check(action string) *Problem {
 		return FieldProblem("credentials.password", "%v", auth.ErrPasswordTooLong)
 	case len(user.Username) > kernel.MaxNameBytes || len(user.Username)+len(user.Password) > auth.MaxBytes:
 		return FieldProblem("credentials", "the username or password is too long")
-	case id.RackID != "" && !rackID.MatchString(id.RackID):
+	case id.RackID != "" && !rackID().MatchString(id.RackID):
 		return FieldProblem("node.identity.rack_id",
 			"%.80q is not a valid rack ID; use at most 63 letters, digits, hyphens or underscores, starting with a letter and ending with a letter or digit",
 			id.RackID)

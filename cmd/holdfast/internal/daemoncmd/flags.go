@@ -3,6 +3,7 @@ package daemoncmd
 import (
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -197,10 +198,13 @@ func (b flagBuilder) enabled(name, usage string) cli.Flag {
 	}
 }
 
+// clientFlagNames is computed once, because every command defines all flags of the daemon when it starts.
+var clientFlagNames = sync.OnceValue(func() []string { return program.FlagNames(cmdline.GlobalFlags()) })
+
 // flagVariable returns the environment variable for a daemon flag. If a client flag has the same name, the variable is
 // prefixed with SERVER_, so that a client certificate is never used as the server's.
 func flagVariable(flag string) string {
-	if slices.Contains(program.FlagNames(cmdline.GlobalFlags()), flag) {
+	if slices.Contains(clientFlagNames(), flag) {
 		flag = "server-" + flag
 	}
 	return cmdline.EnvName(flag)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"regexp"
 	"strings"
+	"sync"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/node"
@@ -35,7 +36,7 @@ func (p *optionParser) consulOptions(o *Options) {
 	p.checkFormationFlags(o)
 
 	o.Datacenter = strings.ToLower(p.cmd.String("datacenter"))
-	if !datacenterPattern.MatchString(o.Datacenter) {
+	if !datacenterPattern().MatchString(o.Datacenter) {
 		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter),
 			"use 1 to 64 letters, digits, hyphens and underscores")
 	}
@@ -73,7 +74,9 @@ func (p *optionParser) checkFormationFlags(o *Options) {
 }
 
 // datacenterPattern matches the datacenter names that Consul accepts.
-var datacenterPattern = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+var datacenterPattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+})
 
 // joinAuthorization returns the Authorization header for the credential in --join-credential-file. The credential is
 // only needed for joining, so the file may be deleted afterward.
