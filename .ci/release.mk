@@ -69,7 +69,7 @@ bench: etcd35 etcd37 ## compare with etcd, for docs/reference/performance.md (ab
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench
 	status=0; \
 	$(BENCH) --against bin/etcd35 --only '^load/|catch-up' || status=1; \
-	$(BENCH) --against bin/etcd37 --only '^v3/|^latency/|failover|start|idle' || status=1; \
+	$(BENCH) --against bin/etcd37 --only '^v3/|^command/|^latency/|failover|start|idle' || status=1; \
 	$(BENCH) --against bin/etcd37 --only '^large/(old-revision|prefix-watches|deletion|values|leases)' --size 0.2 || status=1; \
 	$(BENCH) --against bin/etcd37 --only '^large/backup' || status=1; \
 	exit $$status

@@ -39,7 +39,8 @@ func runCommand() *cli.Command {
 apply to etcd; to compare two Holdfast builds, use --min-ratio.
 
 The latency/ benchmarks use the v3 API with TLS and authentication, and delay the network between
-the members and their disk syncs. They need strace, and ignore --slices and --slice. Benchmarks:
+the members and their disk syncs. They need strace, and ignore --slices and --slice.
+command/lists needs etcdctl37 in the directory of etcd37. Benchmarks:
 
   ` + strings.Join(bench.Names(), "\n  "),
 		Flags: []cli.Flag{

@@ -88,6 +88,14 @@ var benchmarks = slices.Concat(
 		latencyBenchmark("follower-disk", environment{members: 3, delays: zones, outlier: slowDiskInZone, servesFromOutlier: true}),
 
 		{name: "v3/large-range", against: v3Only, run: overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
+		{name: "v3/many-permissions", against: v3Only, run: manyPermissions(belowEtcd)},
+
+		{name: "command/lists", against: v3Only, run: overV3(commandLists([]commandCase{
+			{name: "get", args: []string{"get"}, linesPerKey: 2, limit: belowEtcd},
+			{name: "get --keys-only", args: []string{"get", "--keys-only"}, linesPerKey: 2, limit: belowEtcd},
+			{name: "get as JSON", args: []string{"get"}, limit: nearEtcd},
+			{name: "watch of past events", args: []string{"watch", "--rev=1"}, linesPerKey: 3, isWatch: true, limit: belowEtcd},
+		}))},
 
 		{name: "recovery/failover", against: anyEtcd, run: failover(Threshold{MaxRatio: 0.1})},
 		{name: "recovery/start", against: anyEtcd, run: emptyStart(Threshold{MaxExcess: 0.3})},
@@ -126,6 +134,9 @@ type Sizes struct {
 	Lists      int           // repetitions of the concurrent full lists
 	Settle     time.Duration // idle time before or during a resource usage measurement
 
+	CommandKeys int // keys that the command lists
+	Permissions int // permission ranges of the user in v3/many-permissions
+
 	LatencySlices int           // time slices per store and load in the latency/ benchmarks
 	LatencySlice  time.Duration // length of each
 
@@ -135,7 +146,7 @@ type Sizes struct {
 	PrefixWatches  int // watches on distinct prefixes
 	LargePuts      int // puts of 1 MB per sample
 	Leases         int // leases, each of which is renewed once per sample
-	Repeats        int // samples per store in the large/ benchmarks that run both stores together
+	Repeats        int // samples per store in command/lists, and in the large/ benchmarks that run both stores together
 }
 
 // FullSizes returns the default sizes.
@@ -147,6 +158,9 @@ func FullSizes() Sizes {
 		Settle:     20 * time.Second,
 		RangeKeys:  200_000,
 		Lists:      3,
+
+		CommandKeys: 30_000,
+		Permissions: 3_000,
 
 		LatencySlices: 5,
 		LatencySlice:  300 * time.Millisecond,

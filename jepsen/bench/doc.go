@@ -2,8 +2,8 @@
 //
 // [Run] starts real processes and runs entries of the benchmark table (benchmarks.go): throughput
 // under load with the v2 and v3 APIs, latency with slow networks and disks, recovery times, and the costs of large
-// workloads. It produces a [Report], whose rows compare two series of samples and check them against a
-// threshold.
+// workloads and of the command. It produces a [Report], whose rows compare two series of samples and check them
+// against a threshold.
 //
 // The method tolerates a noisy machine. Two stores are measured alternately in short time slices,
 // each pair of slices yields a ratio, and the median ratio counts. Throughput is also reported per

@@ -80,7 +80,7 @@ func (e environment) run(ctx context.Context, r *runner) error {
 	}
 	var stores []*securedStore
 	for _, p := range r.programs {
-		s, err := e.start(ctx, r, p)
+		s, err := e.start(ctx, r, p, 1)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.Title, err)
 		}
@@ -110,8 +110,8 @@ func (e environment) memberFor(c latencyCase) int {
 	return 1
 }
 
-// start starts a cluster of p in e, with TLS and authentication.
-func (e environment) start(ctx context.Context, r *runner, p process.Program) (*securedStore, error) {
+// start starts a cluster of p in e, with TLS and authentication. The user has the given number of permission ranges.
+func (e environment) start(ctx context.Context, r *runner, p process.Program, ranges int) (*securedStore, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	dir, err := r.newDir(p.Title)
@@ -136,7 +136,7 @@ func (e environment) start(ctx context.Context, r *runner, p process.Program) (*
 	if err := process.Retry(ctx, func() error { return s.moveLeader(ctx) }); err != nil {
 		return nil, fmt.Errorf("transfer the leadership: %w", err)
 	}
-	return s, s.enableAuth(ctx)
+	return s, s.enableAuth(ctx, ranges)
 }
 
 // delaysOf returns the delays of the i-th member.

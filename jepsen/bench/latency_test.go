@@ -29,7 +29,7 @@ func TestEnvironmentDelaysWrites(t *testing.T) {
 			t.Parallel()
 			r := &runner{Config: smallConfig(t, holdfast(t), process.Program{}, "")}
 			defer func() { assert.NoError(t, r.stop()) }()
-			s, err := c.start(t.Context(), r, r.Program)
+			s, err := c.start(t.Context(), r, r.Program, 1)
 			require.NoError(t, err)
 			l := smallLoad(Put)
 			l.Clients = 1

@@ -22,7 +22,7 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 		Sizes: Sizes{
 			Rounds: 1, Rejoins: 1, MissedKeys: 300,
 			LatencySlices: 1, LatencySlice: 10 * time.Millisecond,
-			RangeKeys: 600, Lists: 1, Settle: 100 * time.Millisecond,
+			RangeKeys: 600, Lists: 1, Settle: 100 * time.Millisecond, CommandKeys: 50, Permissions: 20,
 			Objects: 100, LargeObjects: 100, DeletedObjects: 10, PrefixWatches: 20, LargePuts: 2, Leases: 20, Repeats: 1,
 		},
 	}
@@ -52,6 +52,8 @@ func TestEveryBenchmarkReportsResultsAndCleansUp(t *testing.T) {
 		"large/cluster":         {program: patient, rows: 15},
 		"v3/update":             {program: holdfast, against: holdfast, rows: 3},
 		"v3/large-range":        {program: holdfast, against: holdfast, rows: 5},
+		"v3/many-permissions":   {program: holdfast, against: holdfast, rows: 1},
+		"command/lists":         {program: holdfast, against: holdfast, rows: 8},
 	} {
 		t.Run(only, func(t *testing.T) {
 			t.Parallel()

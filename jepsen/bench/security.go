@@ -8,7 +8,6 @@ import (
 
 	"holdfast/jepsen/process"
 
-	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -45,17 +44,16 @@ func secure(
 	return s, nil
 }
 
-// enableAuth restricts the user to the keys of the generators, and checks that the restriction is in effect.
-func (s *securedStore) enableAuth(ctx context.Context) error {
-	prefix := []byte(dirPrefix)
-	permission := &authpb.Permission{PermType: authpb.READWRITE, Key: prefix, RangeEnd: prefixEnd(prefix)}
+// enableAuth restricts the user to the given number of ranges, of which one has the keys of the generators, and checks that
+// the restriction is in effect.
+func (s *securedStore) enableAuth(ctx context.Context, ranges int) error {
 	return s.targets[0].callV3(ctx, func(c *grpcSession) error {
 		auth := pb.NewAuthClient(c.channel)
 		err := errors.Join(
 			errorOf(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: rand.Text()})),
 			errorOf(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})),
 			errorOf(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: user})),
-			errorOf(auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: user, Perm: permission})),
+			s.targets[0].grantRanges(ctx, ranges),
 			errorOf(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: user, Password: rand.Text()})),
 			errorOf(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: user, Role: user})),
 			errorOf(auth.AuthEnable(ctx, &pb.AuthEnableRequest{})))
