@@ -43,9 +43,10 @@ jepsen: faults ## test real processes with faults and operators' mistakes (needs
 	bin/holdfast-jepsen run --time 1m --preset stops
 	bin/holdfast-jepsen run --time 2m --preset powercut
 
-hostile: ## attack a member with hostile clients (needs root; about 10 minutes)
+hostile: ## attack a member with hostile clients, also with a full store (needs root; about 20 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
 	bin/holdfast-jepsen hostile $(TESTARGS)
+	bin/holdfast-jepsen hostile --store 200 $(TESTARGS)
 
 # The packages run one at a time, because the robustness suite uses fixed ports and requires a minimum request rate.
 etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and other clients (needs root; about 45 minutes)

@@ -88,14 +88,14 @@ func (m *Member) authorizeRead(listing *Listing, c Caller, q Query) error {
 		return err
 	}
 
-	roles := who.Roles(a)
-	may := a.MayRead(roles, q.Path)
+	readable := a.Readable(who.Roles(a))
+	may := readable.At(q.Path)
 	switch {
 	case !q.allowedBy(may):
 		return ErrForbidden
 	case !may.Below:
 		listing.Visible = func(child *tree.Node) bool {
-			childScope := a.MayRead(roles, child.Path)
+			childScope := readable.At(child.Path)
 			return childScope.Self || (childScope.Below && child.Dir)
 		}
 	case !may.Self:

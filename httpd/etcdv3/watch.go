@@ -39,7 +39,7 @@ func serveWatch(c *call) error {
 	w := &watchCall{call: c, watches: watches}
 	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
 
-	// Every event pays for each case of the select, so the rare causes wake the stream instead of having their own.
+	// Each case of the select adds to the cost of every event, so cancellation and the progress timer use the stream's channel.
 	defer context.AfterFunc(ctx, watches.Wake)()
 	var progressDue atomic.Bool
 	progress := time.AfterFunc(c.server.cfg.ProgressInterval, func() {

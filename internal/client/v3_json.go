@@ -34,7 +34,8 @@ var (
 	)
 )
 
-// optionsFor returns the JSON options for a message. A range needs no custom functions, which are looked up for every value.
+// optionsFor returns the JSON options for a message. It omits the custom functions for a range, which needs none, because
+// package json would look them up for every value.
 func optionsFor(message proto.Message) json.Options {
 	if _, isRange := message.(*pb.RangeResponse); isRange {
 		return scalarOptions

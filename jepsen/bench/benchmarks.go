@@ -93,7 +93,7 @@ var benchmarks = slices.Concat(
 		{name: "command/lists", against: v3Only, run: overV3(commandLists([]commandCase{
 			{name: "get", args: []string{"get"}, linesPerKey: 2, limit: belowEtcd},
 			{name: "get --keys-only", args: []string{"get", "--keys-only"}, linesPerKey: 2, limit: belowEtcd},
-			{name: "get as JSON", args: []string{"get"}, limit: nearEtcd},
+			{name: "get as JSON", args: []string{"get"}, limit: belowEtcd},
 			{name: "watch of past events", args: []string{"watch", "--rev=1"}, linesPerKey: 3, isWatch: true, limit: belowEtcd},
 		}))},
 

@@ -37,7 +37,7 @@ type Access struct {
 	Roles  []Role
 	Tokens []Token
 
-	index *index // derived from Roles; nil until the kernel installs this version
+	index *index // derived from Users and Roles; nil until the kernel installs this version
 }
 
 // User is an account that clients authenticate as.

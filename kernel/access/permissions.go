@@ -12,24 +12,30 @@ type Scope struct {
 }
 
 // MayRead returns what roles may read at a path.
-func (a *Access) MayRead(roles []string, path string) Scope {
+func (a *Access) MayRead(roles []string, path string) Scope { return a.Readable(roles).At(path) }
+
+// Readable returns the v2 paths that roles may read. It is faster than [Access.MayRead] for many paths.
+func (a *Access) Readable(roles []string) Paths {
 	g := a.grantsOf(roles)
-	return scopeAt(path, g.set(readPaths), g.set(readPrefixes))
+	return Paths{exact: g.set(readPaths), prefixes: g.set(readPrefixes)}
 }
 
 // MayWrite returns what roles may write at a path.
 func (a *Access) MayWrite(roles []string, path string) Scope {
 	g := a.grantsOf(roles)
-	return scopeAt(path, g.set(writePaths), g.set(writePrefixes))
+	return Paths{exact: g.set(writePaths), prefixes: g.set(writePrefixes)}.At(path)
 }
 
-// scopeAt returns what the patterns without and with a wildcard together grant at a v2 path.
-func scopeAt(path string, paths, prefixes mvcc.SpanSet) Scope {
-	if prefixes.Contains(path) {
+// Paths holds the v2 paths that patterns without and with a wildcard match.
+type Paths struct{ exact, prefixes mvcc.SpanSet }
+
+// At returns what the patterns grant at a path.
+func (p Paths) At(path string) Scope {
+	if p.prefixes.Contains(path) {
 		return Scope{Self: true, Below: true}
 	}
 	// "/app/*" covers everything in /app, but not /app itself.
-	return Scope{Self: paths.Contains(path), Below: path != "/" && prefixes.Contains(path+"/")}
+	return Scope{Self: p.exact.Contains(path), Below: path != "/" && p.prefixes.Contains(path+"/")}
 }
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.

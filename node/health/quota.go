@@ -162,7 +162,8 @@ func QuotaSource(view *kernel.View) string {
 		return "set by --" + kernel.SettingQuota
 	}
 	source := "limited by " + limitingResources(view)
-	if view.FeatureLevel < kernel.LendingLevel && strings.Contains(source, Memory.amount()+" of") {
+	limitsMemory := func(m kernel.MemberSettings) bool { return m.Capacity.Memory == view.Usage.Capacity }
+	if view.FeatureLevel < kernel.LendingLevel && slices.ContainsFunc(view.MemberSettings, limitsMemory) {
 		source += "; the same memory holds twice as much once all members are up and run 0.2.0 or later"
 	}
 	return source

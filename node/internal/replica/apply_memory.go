@@ -105,7 +105,7 @@ func (m *dataMemory) cancelHeld(matches func(stateCopy) bool) (canceled bool) {
 }
 
 // HoldState registers that the caller will keep a copy of the current state for a long time, such as for a download. The
-// context is canceled with [ErrLowMemory] if the caller must give up the copy. The caller must call release.
+// context is canceled with [ErrLowMemory] or ErrNotReady if the caller must give up the copy. The caller must call release.
 func (r *Replica) HoldState(ctx context.Context) (_ context.Context, release func()) {
 	m := &r.state.memory
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -113,6 +113,9 @@ func (r *Replica) HoldState(ctx context.Context) (_ context.Context, release fun
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.held = append(m.held, held)
+	if r.state.dropped.Load() { // the caller may have obtained its copy just before that
+		cancel(errDropped)
+	}
 	return ctx, func() {
 		cancel(nil)
 		m.mu.Lock()
