@@ -69,6 +69,7 @@ type pinnedLog struct {
 	out                golden.Section
 	wallStep           clustertime.Time // the sum of the steps of the leader's wall clock in this session
 	accepted, rejected int              // the commands since the last description
+	afterEntry         func(*State)     // may be nil
 }
 
 // add applies one entry, and reports whether all of its commands were accepted.
@@ -87,6 +88,9 @@ func (g *pinnedLog) add(commands ...Command) (ok bool) {
 		} else {
 			g.accepted++
 		}
+	}
+	if g.afterEntry != nil {
+		g.afterEntry(g.s)
 	}
 	return g.rejected == rejectedBefore
 }

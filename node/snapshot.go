@@ -70,21 +70,6 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	return s, nil
 }
 
-// HoldState registers that the caller will keep a version of the store for as long as a client takes to read it. If the member
-// needs that memory, it calls abort in a new goroutine, which should close the client's connection. The caller must call release.
-func (m *Member) HoldState(abort func()) (release func()) {
-	held, releaseHeld := m.replica.HoldState(context.Background())
-	stop := context.AfterFunc(held, abort)
-	return func() {
-		stop()
-		releaseHeld()
-	}
-}
-
-// ShedCopies is for a process that has exceeded its memory limit by excess bytes. It aborts the responses and backups whose
-// old versions of the keys may account for that, and reports whether there were any.
-func (m *Member) ShedCopies(excess int64) bool { return m.replica.ShedCopies(excess) }
-
 // WriteArchive writes the state in the format of package archive. It fails if the member stops in the meantime.
 func (s *Snapshot) WriteArchive(w io.Writer) error {
 	return archive.Write(w, s.Snapshot, s.meta, s.stopped)

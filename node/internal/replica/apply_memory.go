@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"holdfast/internal/sizing"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/node/internal/wait"
 )
 
 // ErrLowMemory is the cause with which the context of [Replica.HoldState] is canceled.
@@ -89,6 +91,12 @@ type heldState struct {
 	cancel context.CancelCauseFunc
 }
 
+func (m *dataMemory) isHeld() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.held) > 0
+}
+
 // cancelHeld cancels the users of the copies that match, and reports whether there were any.
 func (m *dataMemory) cancelHeld(matches func(stateCopy) bool) (canceled bool) {
 	m.mu.Lock()
@@ -134,6 +142,28 @@ func (r *Replica) ShedCopies(excess int64) bool {
 		r.cfg.Log.WarnRecurring("low memory", "aborted a large response or a backup, which kept old versions of the keys in memory")
 	}
 	return shed
+}
+
+// relocationBytes is how much [Replica.Defragment] copies while it blocks the state machine.
+const relocationBytes = 1 << 20
+
+// Defragment moves the keys to new memory, so that the sparse pages of the heap become free; see [kernel.State.Relocate].
+// Requests are served meanwhile. It pauses while there is a copy of the state, which would keep the old memory in use.
+func (r *Replica) Defragment() {
+	s := r.state
+	var progress kernel.Relocation
+	for more := true; more && r.ctx.Err() == nil; {
+		if s.memory.isHeld() || r.disk.saving.Load() != nil || r.stores.stateReaders.Load() > 0 {
+			wait.Sleep(r.ctx, r.cfg.Tick)
+			continue
+		}
+		s.mu.Lock()
+		more = s.kernel.Relocate(&progress, relocationBytes)
+		s.cachedView.Store(nil)
+		s.mu.Unlock()
+		s.memory.written.Add(relocationBytes)
+		runtime.Gosched() // lets a waiting goroutine take the lock
+	}
 }
 
 // loadReplacement loads a snapshot that will replace the applied state. If both do not fit in memory, it calls beforeDrop and

@@ -177,6 +177,29 @@ func TestOnlyCopiesThatMayCauseExcessAreShed(t *testing.T) {
 	}
 }
 
+func TestDefragmentWaitsUntilNoCopyIsHeld(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, r := newSmallMember(t)
+		c.propose(r, &kernel.V3Write{Op: &mvcc.Put{Key: "old", Value: "value"}})
+		c.putValues(r, testBase, 0)
+		c.putValues(r, testBase, 1) // trims the history, which refers to the old key
+		before := r.Applied().V3.Keys.Get("old")
+		_, release := r.HoldState(t.Context())
+		done := make(chan struct{})
+		go func() {
+			r.Defragment()
+			close(done)
+		}()
+		synctest.Wait()
+		require.Same(t, before, r.Applied().V3.Keys.Get("old"))
+
+		release()
+		<-done
+		require.NotSame(t, before, r.Applied().V3.Keys.Get("old"))
+		require.Equal(t, before, r.Applied().V3.Keys.Get("old"))
+	})
+}
+
 func TestAppendWaitsForSnapshotWhoseCopyNoLongerFits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, r := newSmallMember(t)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
@@ -72,7 +73,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	warnAboutLimits(machine, limit, serverLimits, log)
 
 	// Create the node and its client APIs. They are started by daemon.Run.
-	guard := &memory.Guard{Critical: limit.Critical}
+	fragmented := make(chan struct{})
+	guard := &memory.Guard{Critical: limit.Critical, Fragmented: fragmented}
 	var warningServer atomic.Pointer[httpd.Server] // it is created after the node
 	allWarnings := func() []string {
 		warnings := append(files.warnings(), guard.Warnings()...)
@@ -114,6 +116,7 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
 	warningServer.Store(server)
+	go defragment(background, n, fragmented, log)
 	go lending.run(background, server.Resize)
 	go guard.Run(background, func(excess uint64, collect func()) bool {
 		if m := n.Member(); m != nil && m.ShedCopies(int64(excess)) {
@@ -181,6 +184,22 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		return fmt.Errorf("agent: %w", logs.EscapeError(err))
 	}
 	return nil
+}
+
+// defragment defragments the node's memory whenever it is fragmented, until ctx is canceled.
+func defragment(ctx context.Context, n *node.Node, fragmented <-chan struct{}, log *logs.Logger) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-fragmented:
+		}
+		if m := n.Member(); m != nil {
+			began := time.Now()
+			m.Defragment()
+			log.Infof("memory: reclaimed the space between the keys in %v", time.Since(began).Round(time.Millisecond))
+		}
+	}
 }
 
 // warnAboutLimits warns if the process has too few resources.

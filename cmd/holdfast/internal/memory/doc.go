@@ -17,4 +17,5 @@
 // allocation rate is below 1 MiB per second, or a few hundred requests.
 //
 // [Guard] is the last resort when the process is about to exceed its memory limit, which package limits determines.
+// It also detects a fragmented heap.
 package memory

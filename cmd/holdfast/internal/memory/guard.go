@@ -22,12 +22,16 @@ const (
 	// minExcessTime is how long the memory must stay too high for a warning, and warningTime is how long the warning lasts.
 	minExcessTime = 3 * time.Second
 	warningTime   = time.Minute
+	// holesDivisor gives the fraction of Guard.Critical that holes may take. A full store leaves about as much for garbage.
+	holesDivisor = 6
 )
 
 // Guard is the backstop for memory that no limit has counted. Its methods are safe for concurrent use.
 type Guard struct {
 	// Critical is the memory in bytes at which the process is about to run out of it.
 	Critical uint64
+	// Fragmented, if not nil, receives a value without blocking when unusable holes in the heap take much of that memory.
+	Fragmented chan<- struct{}
 
 	warnUntil atomic.Int64 // Unix nanoseconds
 }
@@ -36,7 +40,19 @@ type Guard struct {
 // the excess, it should make that memory unreachable, call collect, which returns it to the operating system, and return
 // true.
 func (g *Guard) Run(ctx context.Context, shed func(excess uint64, collect func()) bool) {
-	g.run(ctx, newMeter().residentBytes, shed)
+	m := newMeter()
+	var holes holeWatch
+	measure := func() uint64 {
+		used := m.residentBytes()
+		if holes.observe(m.collections(), m.holeBytes() > g.Critical/holesDivisor) {
+			select {
+			case g.Fragmented <- struct{}{}:
+			default:
+			}
+		}
+		return used
+	}
+	g.run(ctx, measure, shed)
 }
 
 func (g *Guard) run(ctx context.Context, measure func() uint64, shed func(excess uint64, collect func()) bool) {
@@ -99,8 +115,16 @@ func collect() {
 type meter []metrics.Sample
 
 func newMeter() meter {
-	return meter{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	return meter{
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/gc/cycles/total:gc-cycles"},
+	}
 }
+
+// holeBytes and collections return the free space in partly used pages, and the number of collections, as of the last call of
+// residentBytes.
+func (m meter) holeBytes() uint64   { return m[2].Value.Uint64() }
+func (m meter) collections() uint64 { return m[3].Value.Uint64() }
 
 // residentBytes returns the memory that the runtime has obtained from the operating system and not returned.
 func (m meter) residentBytes() uint64 {
