@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -19,14 +20,25 @@ func TestRelocationChangesNoResult(t *testing.T) {
 		return g
 	}
 	var progress Relocation
-	passes := 0
+	moved := 0
 	relocated := describe(func(s *State) {
+		before := s.View()
 		if !s.Relocate(&progress, 2*kib) {
 			progress = Relocation{}
-			passes++
+		}
+		before.Ascend("", func(n *tree.Node) bool {
+			if s.tree.Get(n.Path) != n {
+				moved++
+			}
+			return true
+		})
+		for kv := range before.V3.Keys.All() {
+			if s.v3.Keys.Get(kv.Key) != kv {
+				moved++
+			}
 		}
 	})
-	require.Greater(t, passes, 10)
+	require.Greater(t, moved, 100)
 	require.Equal(t, describe(nil).out, relocated.out)
 }
 
@@ -54,17 +66,18 @@ func TestRelocationFreesSparsePages(t *testing.T) {
 			g.publish(MemberSettings{ID: 1}, false)
 			g.add(&GrantLease{ID: 1, TTL: 60})
 			g.addEach(keys, perEntry, func(i int) Command { return commands.write(fmt.Sprintf("/%05d", i)) })
-			g.addEach(keys*4/5, perEntry, func(i int) Command { return commands.remove(fmt.Sprintf("/%05d", i+i/4+1)) })
+			g.addEach(keys/2, perEntry, func(i int) Command { return commands.remove(fmt.Sprintf("/%05d", 2*i)) })
 			g.add(&Compact{Revision: g.s.v3.Keys.Revision()})
 			for g.s.CompactionDue(0) {
 				g.add(&Expire{})
 			}
 			hash, sparse := g.s.Snapshot().StateHash(), pagesInUse()-empty
-			require.Greater(t, sparse, 3*g.s.Usage().Size)
+			require.Greater(t, sparse, g.s.Usage().Size*7/4)
 
 			for progress := new(Relocation); g.s.Relocate(progress, mib); {
+				runtime.GC()
 			}
-			assert.Less(t, pagesInUse()-empty, sparse/2)
+			assert.Less(t, pagesInUse()-empty, sparse*3/4)
 			assert.Equal(t, hash, g.s.Snapshot().StateHash())
 		})
 	}

@@ -18,5 +18,5 @@ func (m *Member) HoldState(abort func()) (release func()) {
 func (m *Member) ShedCopies(excess int64) bool { return m.replica.ShedCopies(excess) }
 
 // Defragment moves the keys to new memory, so that the space of deleted keys can be used for values of any size. The member keeps
-// serving. It returns when it has finished, or when the member stops.
-func (m *Member) Defragment() { m.replica.Defragment() }
+// serving. collect must run the garbage collector. It returns false if the member stops first.
+func (m *Member) Defragment(collect func()) (finished bool) { return m.replica.Defragment(collect) }

@@ -30,8 +30,9 @@ type dataMemory struct {
 	limit    int64            // for the state and all copies together
 	onResize func(size int64) // see Options.OnResize; may be nil
 
-	bytes   atomic.Int64 // kernel.State.DataBytes of the applied state
-	written atomic.Int64 // an upper bound of the memory that entries and snapshots have ever added
+	bytes         atomic.Int64 // kernel.State.DataBytes of the applied state
+	written       atomic.Int64 // an upper bound of the memory that entries and snapshots have ever added
+	defragmenting atomic.Bool
 
 	mu   sync.Mutex
 	held []*heldState
@@ -133,37 +134,60 @@ func (r *Replica) HoldState(ctx context.Context) (_ context.Context, release fun
 }
 
 // ShedCopies is for a process that has exceeded its memory limit by excess bytes. It cancels the users of [Replica.HoldState]
-// whose copies do not fit and may account for the excess, and reports whether there were any.
+// whose copies do not fit and may account for the excess, or delay [Replica.Defragment], and reports whether there were any.
 //
 // The estimate alone cancels nothing. It is far too high if the same few keys are overwritten.
 func (r *Replica) ShedCopies(excess int64) bool {
-	shed := r.state.memory.cancelHeld(func(c stateCopy) bool { return !c.fits() && c.extraBytes() >= excess })
+	m := &r.state.memory
+	shed := m.cancelHeld(func(c stateCopy) bool { return m.defragmenting.Load() || !c.fits() && c.extraBytes() >= excess })
 	if shed {
 		r.cfg.Log.WarnRecurring("low memory", "aborted a large response or a backup, which kept old versions of the keys in memory")
 	}
 	return shed
 }
 
-// relocationBytes is how much [Replica.Defragment] copies while it blocks the state machine.
-const relocationBytes = 1 << 20
+const (
+	// relocationBytes is how much [Replica.Defragment] copies while it blocks the state machine.
+	relocationBytes = 1 << 20
+	// relocationRounds is the number of parts into which it divides the store. About one part remains as holes.
+	relocationRounds = 8
+)
 
-// Defragment moves the keys to new memory, so that the sparse pages of the heap become free; see [kernel.State.Relocate].
-// Requests are served meanwhile. It pauses while there is a copy of the state, which would keep the old memory in use.
-func (r *Replica) Defragment() {
+// Defragment moves the keys to new memory, so that the sparse pages of the heap become free; see [kernel.State.Relocate]. It
+// calls collect between rounds, which must run the garbage collector. Requests are served meanwhile. It pauses while there is
+// a copy of the state, which would keep the old memory in use, and returns false if the member stops. Calls must not be
+// concurrent.
+func (r *Replica) Defragment(collect func()) (finished bool) {
 	s := r.state
+	s.memory.defragmenting.Store(true)
+	defer s.memory.defragmenting.Store(false)
+	stepsPerRound := r.Usage().Size/relocationRounds/relocationBytes + 1
 	var progress kernel.Relocation
-	for more := true; more && r.ctx.Err() == nil; {
-		if s.memory.isHeld() || r.disk.saving.Load() != nil || r.stores.stateReaders.Load() > 0 {
-			wait.Sleep(r.ctx, r.cfg.Tick)
-			continue
-		}
+	for steps := int64(1); r.awaitNoCopy(); steps++ {
 		s.mu.Lock()
-		more = s.kernel.Relocate(&progress, relocationBytes)
+		more := s.kernel.Relocate(&progress, relocationBytes)
 		s.cachedView.Store(nil)
 		s.mu.Unlock()
 		s.memory.written.Add(relocationBytes)
+		if !more || steps%stepsPerRound == 0 {
+			collect()
+		}
+		if !more {
+			return true
+		}
 		runtime.Gosched() // lets a waiting goroutine take the lock
 	}
+	return false
+}
+
+// awaitNoCopy waits until no long-lived copy of the state exists. It returns false if the member stops.
+func (r *Replica) awaitNoCopy() bool {
+	for r.state.memory.isHeld() || r.disk.saving.Load() != nil || r.stores.stateReaders.Load() > 0 {
+		if !wait.Sleep(r.ctx, r.cfg.Tick) {
+			return false
+		}
+	}
+	return r.ctx.Err() == nil
 }
 
 // loadReplacement loads a snapshot that will replace the applied state. If both do not fit in memory, it calls beforeDrop and

@@ -184,17 +184,18 @@ func TestDefragmentWaitsUntilNoCopyIsHeld(t *testing.T) {
 		c.putValues(r, testBase, 0)
 		c.putValues(r, testBase, 1) // trims the history, which refers to the old key
 		before := r.Applied().V3.Keys.Get("old")
-		_, release := r.HoldState(t.Context())
-		done := make(chan struct{})
-		go func() {
-			r.Defragment()
-			close(done)
-		}()
+		held, release := r.HoldState(t.Context())
+		defer release()
+		collections := 0
+		done := make(chan bool)
+		go func() { done <- r.Defragment(func() { collections++ }) }()
 		synctest.Wait()
 		require.Same(t, before, r.Applied().V3.Keys.Get("old"))
 
-		release()
-		<-done
+		require.True(t, r.ShedCopies(1), "the copy fits, but prevents the remedy")
+		require.Error(t, held.Err())
+		require.True(t, <-done)
+		require.Greater(t, collections, 1)
 		require.NotSame(t, before, r.Applied().V3.Keys.Get("old"))
 		require.Equal(t, before, r.Applied().V3.Keys.Get("old"))
 	})

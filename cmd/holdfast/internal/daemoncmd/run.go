@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
@@ -194,10 +193,8 @@ func defragment(ctx context.Context, n *node.Node, fragmented <-chan struct{}, l
 			return
 		case <-fragmented:
 		}
-		if m := n.Member(); m != nil {
-			began := time.Now()
-			m.Defragment()
-			log.Infof("memory: reclaimed the space between the keys in %v", time.Since(began).Round(time.Millisecond))
+		if m := n.Member(); m != nil && m.Defragment(runtime.GC) {
+			log.Infof("memory: defragmented the heap, which had much unusable space between the keys")
 		}
 	}
 }

@@ -22,7 +22,7 @@ const (
 	// minExcessTime is how long the memory must stay too high for a warning, and warningTime is how long the warning lasts.
 	minExcessTime = 3 * time.Second
 	warningTime   = time.Minute
-	// holesDivisor gives the fraction of Guard.Critical that holes may take. A full store leaves about as much for garbage.
+	// holesDivisor gives the fraction of Guard.Critical that holes may take. It is what a full store leaves for garbage.
 	holesDivisor = 6
 )
 
@@ -30,7 +30,7 @@ const (
 type Guard struct {
 	// Critical is the memory in bytes at which the process is about to run out of it.
 	Critical uint64
-	// Fragmented, if not nil, receives a value without blocking when unusable holes in the heap take much of that memory.
+	// Fragmented, if not nil, receives a value without blocking when unusable holes in the heap exceed a sixth of Critical.
 	Fragmented chan<- struct{}
 
 	warnUntil atomic.Int64 // Unix nanoseconds
