@@ -19,13 +19,14 @@ const second = int64(time.Second)
 var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultMaxConns", Low: 16, High: 40, Compared: []string{"addConn: p.limit"}},
 	{
-		Package:  "httpd",
-		Const:    "DefaultMaxClientMemory",
-		Type:     "uint64",
-		Large:    true,
-		Low:      3 << 20,
-		High:     4 << 20,
-		Compared: []string{"set: m.limit"},
+		Package:    "httpd",
+		Const:      "DefaultMaxClientMemory",
+		Type:       "uint64",
+		Large:      true,
+		Low:        3 << 20,
+		High:       4 << 20,
+		Compared:   []string{"set: m.room()"},
+		OtherTypes: []string{"set: int64"},
 	},
 	{
 		Package:    "httpd",

@@ -129,7 +129,8 @@ func TestNewClusterHasDefaultQuota(t *testing.T) {
 		cfg := c.singleConfig("n1", t.TempDir())
 		m := start(t, cfg)
 		put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
-		require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes, Capacity: kernel.MaxQuotaBytes}, m.Replica().Usage())
+		want := kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes, Capacity: kernel.MaxQuotaBytes, Memory: kernel.MaxQuotaBytes}
+		require.Equal(t, want, m.Replica().Usage())
 	})
 }
 
