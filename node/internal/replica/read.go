@@ -164,9 +164,11 @@ func (r *Replica) Watch(request watch.V2Request) (*watch.Watcher, error) {
 	r.counters.watchRequests.Add(1)
 	r.state.awaitPublished()
 
-	watcher, err := r.state.v2Hub.Watch(request, r.raft.term())
+	watcher, err := r.state.v2Hub.Watch(request)
 	// Translate the hub's errors to those that callers of the replica check for.
 	switch {
+	case err == nil:
+		watcher.Term = r.raft.term() // read after the state, so that it is at least the term of the last applied entry
 	case errors.Is(err, watch.ErrClosed):
 		err = ErrStopped
 	case errors.Is(err, watch.ErrForbidden):

@@ -130,7 +130,7 @@ func (r *recorder) indices() []tree.Index {
 }
 
 func (s *v2Store) watch(request V2Request) *recorder {
-	w, err := s.hub.Watch(request, 1)
+	w, err := s.hub.Watch(request)
 	require.NoError(s.t, err)
 	return record(w)
 }
@@ -334,7 +334,7 @@ func TestBacklogTrimVisitsSharedEventsOncePerGroup(t *testing.T) {
 // Otherwise a large batch would cost time in proportion to long polls times events.
 func TestLongPollIsNotMatchedAfterItsEvent(t *testing.T) {
 	runV2(t, 1, func(t *testing.T, s *v2Store) {
-		w, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
+		w, err := s.hub.Watch(V2Request{Path: "/k"})
 		require.NoError(t, err)
 		written := s.write("/k", 5, 1)
 		require.Zero(t, s.hub.byPath.Len())
@@ -391,7 +391,7 @@ func TestWatchReceivesPastEventsDespiteLaterWrites(t *testing.T) {
 		s.write("/other", 5000, 1)
 		require.Equal(t, written, slow.resume().indices())
 
-		_, err := s.hub.Watch(V2Request{Path: "/k", Since: written[0]}, 1)
+		_, err := s.hub.Watch(V2Request{Path: "/k", Since: written[0]})
 		var cleared *kernel.Error
 		require.ErrorAs(t, err, &cleared)
 		require.Equal(t, kernel.CodeEventCleared, cleared.Code)
@@ -439,7 +439,7 @@ func TestRevocationEndsWatchAfterEarlierEvents(t *testing.T) {
 		require.Equal(t, written, denied.resume().indices())
 		require.True(t, denied.ended)
 		require.Len(t, allowed.resume().events, 11)
-		_, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
+		_, err := s.hub.Watch(V2Request{Path: "/k"})
 		require.ErrorIs(t, err, ErrForbidden)
 	})
 }
@@ -494,7 +494,7 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 		}
 		require.True(t, poll.ended)
 		require.Empty(t, poll.events)
-		_, err := s.hub.Watch(V2Request{Path: "/a/k", Since: restore}, 1)
+		_, err := s.hub.Watch(V2Request{Path: "/a/k", Since: restore})
 		require.Equal(t, kernel.HistoryCleared(restore, restore+1, after[0]), err)
 
 		require.False(t, outside.ended)
@@ -505,7 +505,7 @@ func TestTableRestoreInterruptsOnlyItsWatches(t *testing.T) {
 
 func TestHubAssertionDetectsLeakedWatcher(t *testing.T) {
 	h := NewV2Hub(kernel.New(), Limits{})
-	w, err := h.Watch(V2Request{Path: "/k"}, 1)
+	w, err := h.Watch(V2Request{Path: "/k"})
 	require.NoError(t, err)
 	h.waiting++
 	require.Panics(t, w.Close)

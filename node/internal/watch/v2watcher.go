@@ -82,12 +82,11 @@ type Watcher struct {
 	slot         int           // the position in that list
 }
 
-// Watch starts a watch after the latest published state. term is the current raft term. It returns a *kernel.Error with
+// Watch starts a watch after the latest published state. The caller sets its Term. It returns a *kernel.Error with
 // code 401 if the requested events are no longer in the store's history, ErrForbidden or ErrClosed.
 // A watch that loses its permission later ends without an error.
-func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
+func (h *V2Hub) Watch(r V2Request) (*Watcher, error) {
 	w := &Watcher{
-		Term:      term,
 		hub:       h,
 		client:    r.Client,
 		allowed:   r.Allowed,
