@@ -26,12 +26,14 @@ type API struct {
 	// Unimplemented, if not nil, is called for paths without a route, and reports whether it wrote a response. It
 	// exists because a client of the original API could mistake a 404 for an empty result.
 	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
-	// BodyTooLarge, if not nil, replaces the plain text response to a body over Limits.MaxBodyBytes. Such a request has
-	// no route, so it applies to all APIs, and only one may set it.
-	BodyTooLarge func(ctx *fasthttp.RequestCtx, message string)
+	// Error is the default of Route.Error.
+	Error func(ctx *fasthttp.RequestCtx, status int, message string)
 	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first
 	// one arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer
+	// GRPCOverHTTP1 must be set together with GRPC. It serves the calls that arrive over HTTP/1.1, in any state of the node,
+	// with [Request.Exchange]. Their requests have no route, and have not been admitted.
+	GRPCOverHTTP1 Handler
 }
 
 // Handler serves a request. Neither argument is valid after it has returned.
@@ -53,7 +55,7 @@ type Route struct {
 	// Local lists the states in which a server serves the route without a member. In other states it responds with 503.
 	// A client agent has its own table; see [Agent].
 	Local node.State
-	// Error sends an error in the route's format. The default is [SendText].
+	// Error sends an error in the route's format. The default is API.Error, or else plain text.
 	Error func(ctx *fasthttp.RequestCtx, status int, message string)
 
 	// NeedsReady reports whether a request waits for the member to catch up before it is authorized; see
@@ -105,6 +107,9 @@ func (s *Server) Mount(apis ...*API) {
 	for _, api := range apis {
 		s.apis = append(s.apis, api)
 		for _, route := range api.Routes {
+			if route.Error == nil {
+				route.Error = api.Error
+			}
 			if route.hasPrefix(s.disabledPaths) {
 				// Keep the path, so that anyone who requests it is told that the API is turned off.
 				route = Route{
@@ -124,6 +129,7 @@ func (s *Server) Mount(apis ...*API) {
 		s.opsRoutes = append(s.opsRoutes, api.OpsRoutes...)
 		if api.GRPC != nil {
 			s.grpc.newServer = api.GRPC
+			s.serveGRPC = api.GRPCOverHTTP1
 		}
 	}
 }

@@ -236,6 +236,10 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 			n, err = c.readRaw(p)
 		}
 		if n == 0 {
+			if !c.active.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
+				// fasthttp would send 408, which a client that has connected in advance takes for the response to its request.
+				err = io.EOF
+			}
 			c.readErr = err
 			return 0, err
 		}

@@ -134,7 +134,7 @@ var APIVersions = [...]string{"unknown", "3.4", "3.5", "3.6", "3.7", "3.8", "3.9
 type GRPCStats struct {
 	// Methods lists the methods that have been called, by name.
 	Methods []GRPCCounters
-	// ReceivedBytes and SentBytes count the traffic of the HTTP/2 connections.
+	// ReceivedBytes and SentBytes count the traffic of the HTTP/2 connections, and the messages of calls over HTTP/1.1.
 	ReceivedBytes, SentBytes uint64
 }
 

@@ -22,7 +22,7 @@ const (
 	burstPause   = 10 * time.Millisecond
 )
 
-// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. Each call obtains a [Grant]
+// CallConn is a connection that carries gRPC calls, over HTTP/2, over HTTP/1.1 or as JSON. Each call obtains a [Grant]
 // from it. If its client holds too much memory, the connection may be closed at any time. Its methods are safe for
 // concurrent use.
 type CallConn struct {
@@ -69,7 +69,7 @@ func (r *Request) CallConn() *CallConn {
 	return calls
 }
 
-// Caller returns the caller of an HTTP/2 connection's calls, without credentials other than its certificate.
+// Caller returns the caller of the connection's gRPC calls, without credentials other than its certificate.
 func (c *CallConn) Caller() node.Caller {
 	caller := node.Caller{Client: fair.Client{Host: c.client.Host}, OverTLS: transport.IsTLS(c.Conn)}
 	if c.server.certificateUsers {

@@ -172,7 +172,7 @@ func IsWebSocket(h *fasthttp.RequestHeader) bool {
 	return h.IsGet() && bytes.EqualFold(h.Peek(fasthttp.HeaderUpgrade), []byte("websocket"))
 }
 
-// upgradedConn is the connection that [Request.Upgrade] passes on.
+// upgradedConn is the connection of [Request.Upgrade] and of an [Exchange].
 type upgradedConn struct{ *hijackedConn }
 
 // Read implements io.Reader.

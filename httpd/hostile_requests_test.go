@@ -45,8 +45,10 @@ func TestHostileRequestsGetExpectedResponses(t *testing.T) {
 			"folded header":          get("/v2/keys/", "X: a", " Injected: yes"),
 			"later protocol version": "GET /v2/keys HTTP/3.0\r\nHost: h\r\n\r\n",
 		},
+		307: {
+			"many steps up": get("/v2/keys" + strings.Repeat("/..", 3000)),
+		},
 		301: {
-			"many steps up":           get("/v2/keys" + strings.Repeat("/..", 3000)),
 			"line ends in a redirect": get("/v2/keys/../%0d%0aInjected:%20yes%0d%0a%0d%0abody"),
 			"line feed in a redirect": get("//v2/keys/%0aInjected:yes"),
 		},

@@ -202,7 +202,7 @@ func (r *Request) Upgrade(ctx *fasthttp.RequestCtx, serve func(net.Conn)) {
 	}, func() {})
 }
 
-// BodyTimeout returns how long the client may take to send a message on an upgraded connection.
+// BodyTimeout returns how long the client may take to send a message on an upgraded connection or in an [Exchange].
 func (r *Request) BodyTimeout() time.Duration { return r.server.limits.BodyTimeout }
 
 // Fail sends an error in the route's format.
@@ -259,7 +259,7 @@ func (r *Request) AwaitTurn(ctx *fasthttp.RequestCtx, q *fair.Queue) bool {
 	client.User = r.user
 	ok := q.Acquire(client)
 	if !ok {
-		Error(ctx, fasthttp.StatusServiceUnavailable, "too many concurrent requests for this path; try again later")
+		r.Unavailable(ctx, "too many concurrent requests for this path; try again later")
 	}
 	return ok
 }

@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"cmp"
+	"encoding/json"
 	"io"
 	"net"
 	"slices"
@@ -10,8 +11,6 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
-
-	"holdfast/internal/stablejson"
 )
 
 // Content types of responses.
@@ -76,7 +75,7 @@ func SendText(ctx *fasthttp.RequestCtx, status int, text string) {
 
 // SendJSON responds with a JSON value and a newline.
 func SendJSON(ctx *fasthttp.RequestCtx, status int, v any) {
-	body, err := stablejson.Marshal(v)
+	body, err := json.Marshal(v)
 	if err != nil {
 		SendText(ctx, fasthttp.StatusInternalServerError, err.Error())
 		return

@@ -2,6 +2,7 @@ package httpd
 
 import (
 	"bytes"
+	"fmt"
 	"html"
 	"time"
 
@@ -22,6 +23,25 @@ func findRoute(routes []Route, path []byte) *Route {
 	return nil
 }
 
+// routeOf returns the route of a request that has not been routed, or nil.
+func (s *Server) routeOf(h *fasthttp.RequestHeader) *Route {
+	escaped, _, ok := splitURI(h.RequestURI())
+	if !ok {
+		return nil
+	}
+	const plusIsSpace = false
+	return findRoute(s.clientRoutes, []byte(cleanPath(string(AppendUnescaped(nil, escaped, plusIsSpace)))))
+}
+
+// fail sends an error for a request that may not have been routed. It uses the format of the API that the path belongs to.
+func (s *Server) fail(ctx *fasthttp.RequestCtx, status int, message string) {
+	if route := s.routeOf(&ctx.Request.Header); route != nil && route.Error != nil {
+		route.Error(ctx, status, message)
+	} else {
+		Error(ctx, status, message)
+	}
+}
+
 type routeResult uint8
 
 const (
@@ -34,6 +54,7 @@ const (
 	foreignAgent             // see Request.checkAgent
 	pathNotClean             // the client is redirected to the clean path
 	notServed                // see Config.HTTPOnlyPaths
+	grpcCall                 // see API.GRPCOverHTTP1
 	routed                   // r.Route is the route, or nil if the path has none
 )
 
@@ -79,16 +100,21 @@ func (s *Server) route(r *Request) routeResult {
 	if isHTTPOnly(r.conn) && (route == nil || !route.hasPrefix(s.httpOnlyPaths)) {
 		return notServed
 	}
+	if route == nil && s.isGRPCCall(h) {
+		return grpcCall
+	}
 	r.Route = route
 	return routed
 }
 
 const hostRejectedText = "the Host header was rejected to prevent DNS rebinding; add the host name to --host-whitelist"
 
+const noTrailersText = "gRPC needs trailers, which HTTP/1.0 lacks; configure the proxy for gRPC, such as nginx with grpc_pass"
+
 // handle is fasthttp's handler for the client port. It routes a request, serves or rejects it, and writes the audit
 // log.
 func (s *Server) handle(ctx *fasthttp.RequestCtx) {
-	if s.isUpload(&ctx.Request.Header) {
+	if s.streamsBody(&ctx.Request.Header) {
 		// The body has not been read. Unless the handler hijacks the connection, it must be closed.
 		ctx.SetConnectionClose()
 	}
@@ -103,7 +129,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 
 	switch result { // as in etcd, these responses have no CORS headers
 	case uriTooLong:
-		Error(ctx, fasthttp.StatusRequestURITooLong, "414 URI too long; shorten the key or the query")
+		s.fail(ctx, fasthttp.StatusRequestURITooLong,
+			fmt.Sprintf("414 URI too long: the limit is %d bytes; shorten the key or the query", MaxURIBytes))
 		ctx.SetConnectionClose()
 		return
 	case uriInvalid:
@@ -119,6 +146,12 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		took := time.Since(s.started) - began
 		s.observeLatency(ctx, r, took)
 		r.recordLoad(ctx, took)
+	case grpcCall:
+		if r.Header.IsHTTP11() {
+			s.serveGRPC(ctx, r)
+		} else {
+			Error(ctx, fasthttp.StatusHTTPVersionNotSupported, noTrailersText)
+		}
 	case isOptions:
 		// Keep the default response: etcd responds with 200 to every path.
 	case hostRejected:
@@ -133,7 +166,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	case notServed:
 		NotFound(ctx)
 	case pathNotClean:
-		redirect(ctx, location(cleanPath(string(r.Path)), r.Query))
+		redirect(ctx, cleanPath(string(r.Path)), r.Query)
 	}
 	s.audit.record(ctx, r)
 }
@@ -203,14 +236,20 @@ func isUnder(path []byte, prefix string) bool {
 	return bytes.HasPrefix(path, []byte(prefix)) && (len(path) == len(prefix) || path[len(prefix)] == '/')
 }
 
-// redirect responds like [net/http.Redirect].
-func redirect(ctx *fasthttp.RequestCtx, to string) {
-	ctx.SetStatusCode(fasthttp.StatusMovedPermanently)
+// redirect responds like [net/http.Redirect]. Only status 307 makes clients repeat a POST with its body, but the etcd releases
+// that have the v2 API respond with 301.
+func redirect(ctx *fasthttp.RequestCtx, path string, query []byte) {
+	status := fasthttp.StatusTemporaryRedirect
+	if isUnder([]byte(path), "/v2") {
+		status = fasthttp.StatusMovedPermanently
+	}
+	to := location(path, query)
+	ctx.SetStatusCode(status)
 	ctx.Response.Header.Set("Location", to)
 	if ctx.IsGet() || ctx.IsHead() {
 		ctx.Response.Header.SetContentType(typeHTML)
 	}
 	if ctx.IsGet() {
-		ctx.Response.SetBodyString(`<a href="` + html.EscapeString(to) + `">Moved Permanently</a>.` + "\n\n")
+		ctx.Response.SetBodyString(`<a href="` + html.EscapeString(to) + `">` + fasthttp.StatusMessage(status) + "</a>.\n\n")
 	}
 }

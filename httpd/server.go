@@ -43,6 +43,7 @@ type Server struct {
 
 	apis                       []*API
 	clientRoutes, opsRoutes    []Route
+	serveGRPC                  Handler // see API.GRPCOverHTTP1
 	uploadPaths, disabledPaths []string
 	httpOnlyPaths              []string
 	browsers                   BrowserPolicy
@@ -115,7 +116,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 // headReceived is called by fasthttp after it has read a request's headers. It gives large bodies their own timeout.
 func (s *Server) headReceived(h *fasthttp.RequestHeader) (config fasthttp.RequestConfig) {
 	normalizeExpect(h)
-	if s.isUpload(h) {
+	if s.streamsBody(h) {
 		hideBody(h)
 		return config
 	}
@@ -202,26 +203,26 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			if recovered := recover(); recovered != nil {
 				s.logPanic(recovered)
 				ctx.Response.Reset()
-				Error(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
+				s.fail(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
 				ctx.SetConnectionClose()
 			}
 			s.endRequest(ctx, conn)
 			counts.count(ctx)
 			ctx.Request.ReleaseBody(maxKeptBody) // its memory is no longer counted
 		}()
-		checkAndServe(ctx, conn, handler)
+		s.checkAndServe(ctx, conn, handler)
 	}
 }
 
 // checkAndServe calls handler, unless the connection has been evicted or the request has an unsupported Expect header.
 // conn may be nil.
-func checkAndServe(ctx *fasthttp.RequestCtx, conn *fasthttpConn, handler fasthttp.RequestHandler) {
+func (s *Server) checkAndServe(ctx *fasthttp.RequestCtx, conn *fasthttpConn, handler fasthttp.RequestHandler) {
 	header := &ctx.Request.Header
 	if conn != nil {
 		admitted := conn.beginRequest() && conn.setOrigin(header.PeekCanonical(headerClient))
 		if !admitted {
 			// An evicted connection may still be open, and fasthttp would respond with 200 by default.
-			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
+			s.fail(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return
 		}
@@ -271,7 +272,8 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error, counts *request
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		s.setCORS(ctx)
-		s.bodyTooLarge(ctx)
+		s.fail(ctx, fasthttp.StatusRequestEntityTooLarge,
+			fmt.Sprintf("the request body is longer than %d bytes", s.limits.MaxBodyBytes))
 	case errors.As(err, &tooLong):
 		Error(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
 			fmt.Sprintf("431 the request line and headers exceed %d bytes; shorten them", MaxHeadBytes))
@@ -281,14 +283,14 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error, counts *request
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case errors.Is(err, net.ErrClosed):
 		// A connection that is being closed to admit another one, or to free memory, may still deliver the response.
-		Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
+		s.fail(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 	case isTimeout(err):
 		if s.stage.Load() >= stageRejectPartial {
-			Error(ctx, fasthttp.StatusServiceUnavailable,
+			s.fail(ctx, fasthttp.StatusServiceUnavailable,
 				"503 this member is shutting down: the request was not processed; try another member")
 			return
 		}
-		Error(ctx, fasthttp.StatusRequestTimeout,
+		s.fail(ctx, fasthttp.StatusRequestTimeout,
 			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body",
 				s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
@@ -302,16 +304,4 @@ func isTimeout(err error) bool {
 	}
 	netErr, ok := errors.AsType[net.Error](err)
 	return ok && netErr.Timeout()
-}
-
-// bodyTooLarge responds to a request whose body exceeds the limit.
-func (s *Server) bodyTooLarge(ctx *fasthttp.RequestCtx) {
-	message := fmt.Sprintf("the request body is longer than %d bytes", s.limits.MaxBodyBytes)
-	SendText(ctx, fasthttp.StatusRequestEntityTooLarge, message)
-	// One API may replace the plain text with its own format.
-	for _, api := range s.apis {
-		if api.BodyTooLarge != nil {
-			api.BodyTooLarge(ctx, message)
-		}
-	}
 }

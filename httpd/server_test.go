@@ -88,6 +88,33 @@ func TestOversizedRequestErrorIncludesLimit(t *testing.T) {
 	}
 }
 
+func TestEachAPIReportsLimitsInItsOwnFormat(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		for path, format := range map[string]string{
+			"/v3/kv/put":                   `^{"code":[38],"error":"[^"]*%d bytes`,
+			"//v3beta/kv/%70ut":            `^{"code":[38],"error":"[^"]*%d bytes`,
+			"/v2/keys/k":                   `^{"errorCode":210,"message":"Invalid POST form","cause":"[^"]*%d bytes`,
+			"/v2/members":                  `^{"message":"[^"]*%d bytes`,
+			"/v2/quota":                    `^{"message":"[^"]*%d bytes`,
+			"/v1/revert":                   `^{"message":"[^"]*%d bytes`,
+			"/api/v1/secrets/s":            `^{"error":"[^"]*%d bytes`,
+			"/v1/bootstrap/create_cluster": `^{"description":"[^"]*%d bytes[^"]*","error_code":"request_\w+"}`,
+			"/v1/agent/leave":              `^[^{]*%d bytes`,
+			"/unknown":                     `^[^{]*%d bytes`,
+		} {
+			resp, body := f.dial().roundTrip("POST", path, "", fmt.Sprint("Content-Length: ", DefaultMaxBodyBytes+1),
+				"\r\n"+strings.Repeat("v", MaxHeadBytes))
+			require.Equal(t, 413, resp.StatusCode, path)
+			require.Regexp(t, fmt.Sprintf(format, DefaultMaxBodyBytes), body, path)
+
+			resp, body = f.dial().roundTrip("POST", path+"?"+strings.Repeat("q", MaxURIBytes), "")
+			require.Equal(t, 414, resp.StatusCode, path)
+			require.Regexp(t, fmt.Sprintf(format, MaxURIBytes), body, path)
+		}
+	})
+}
+
 func TestLargestValueIsAccepted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := newFixture(t, Limits{})
@@ -114,6 +141,17 @@ func TestSlowRequestsTimeOut(t *testing.T) {
 			require.Equal(t, 408, resp.StatusCode)
 			require.Contains(t, body, "408 request timed out: the limit is 50ms for the headers, plus 50ms for a large body")
 			require.True(t, c.closed())
+		}
+	})
+}
+
+// A client that has connected in advance would take a response for that of its first request.
+func TestUnusedConnectionIsClosedWithoutResponse(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, over := range []networks{plain, withTLS} {
+			received, err := io.ReadAll(newFixtureOver(t, Limits{}, over).dial())
+			require.NoError(t, err)
+			require.Empty(t, string(received))
 		}
 	})
 }

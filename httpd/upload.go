@@ -34,6 +34,9 @@ func (s *Server) isUpload(h *fasthttp.RequestHeader) bool {
 	return slices.Contains(s.uploadPaths, string(path))
 }
 
+// streamsBody reports whether the handler of a request reads the body from the hijacked connection.
+func (s *Server) streamsBody(h *fasthttp.RequestHeader) bool { return s.isUpload(h) || s.isGRPCCall(h) }
+
 func hideBody(h *fasthttp.RequestHeader) {
 	framing := chunkedUpload
 	if n := h.ContentLength(); n != chunkedLength {

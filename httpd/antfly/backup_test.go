@@ -17,7 +17,7 @@ func TestBodyErrorsAreDescribedInJSONTerms(t *testing.T) {
 		`[]`:                                   "invalid request body: unexpected JSON array; send a JSON object",
 		`{"backup_id":3}`:                      "invalid request body: field backup_id has the wrong type (number); ",
 		`{"table_names":"a"}`:                  "invalid request body: field table_names has the wrong type (string); ",
-		`{"Table_Names":[1]}`:                  "invalid request body: field table_names has the wrong type (number); ",
+		`{"Table_Names":[1]}`:                  "invalid request body: field Table_Names has the wrong type (number); ",
 		`{"backup_id":"\x"}`:                   "invalid request body: invalid JSON syntax; ",
 		`{`:                                    "invalid request body: unexpected end of JSON input; ",
 		"{\"backup_id\":\"\xff\"}":             "invalid request body: not valid UTF-8; ",

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"holdfast/httpd"
-	"holdfast/internal/stablejson"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -164,7 +163,7 @@ func sendIfError(ctx *fasthttp.RequestCtx, err error) {
 
 // sendJSON responds with JSON, which is indented if the request has the pretty parameter.
 func sendJSON(ctx *fasthttp.RequestCtx, v any) {
-	body, err := stablejson.Marshal(v)
+	body, err := json.Marshal(v)
 	if ctx.QueryArgs().Has("pretty") && err == nil {
 		var indented bytes.Buffer
 		err = json.Indent(&indented, body, "", "    ")

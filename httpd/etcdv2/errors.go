@@ -150,16 +150,14 @@ func sendError(ctx *fasthttp.RequestCtx, e *kernel.Error) {
 	send(ctx, appendError(buffer[:0], e))
 }
 
-// sendKeysFailure responds to a key request that this node could neither serve nor proxy.
+// sendKeysFailure responds to a key request that this node has not accepted, or could neither serve nor proxy.
 func sendKeysFailure(ctx *fasthttp.RequestCtx, status int, cause string) {
-	sendError(ctx, newError(codeRaftInternal, cause))
+	code := codeRaftInternal
+	if status < fasthttp.StatusInternalServerError {
+		code = codeInvalidForm
+	}
+	sendError(ctx, newError(code, cause))
 	ctx.SetStatusCode(status)
-}
-
-// sendBodyTooLarge implements httpd.API.BodyTooLarge. Most large bodies are values, so it uses the keys API's format.
-func sendBodyTooLarge(ctx *fasthttp.RequestCtx, cause string) {
-	sendError(ctx, newError(codeInvalidForm, cause))
-	ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 }
 
 // sendMessage responds with an error of the members and auth APIs.

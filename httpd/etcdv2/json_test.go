@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"holdfast/internal/bubble"
-	"holdfast/internal/stablejson"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
@@ -142,8 +141,9 @@ func TestDirectoryListingJSON(t *testing.T) {
 				if recursive {
 					depth = 1000
 				}
-				want, err := stablejson.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
+				want, err := json.Marshal(map[string]any{"action": "get", "node": naive(view.View, node, depth)})
 				require.NoError(t, err)
+				want = bytes.ReplaceAll(want, []byte("\uFFFD"), []byte(`\ufffd`)) // etcd escapes it
 				w := lister{view: view.View, recursive: recursive}
 				w.list(node, maxBuffered)
 				require.False(t, w.tooLong)

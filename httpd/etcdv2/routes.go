@@ -42,7 +42,6 @@ func API(n *node.Node) *httpd.API {
 			Read:       node.Root,
 			Write:      node.Root,
 			Serve:      c.serve,
-			Error:      sendMessage,
 			NeedsReady: always,
 			Redact:     redact(c.exists),
 		}
@@ -64,7 +63,6 @@ func API(n *node.Node) *httpd.API {
 				Read:       node.Public,
 				Write:      node.Root,
 				Serve:      h.serveMembers,
-				Error:      sendMessage,
 				NeedsReady: always,
 			},
 			public("/v2/machines", h.serveMachines),
@@ -76,7 +74,6 @@ func API(n *node.Node) *httpd.API {
 				Read:       node.Public,
 				Write:      node.Root,
 				Serve:      h.serveAuthEnable,
-				Error:      sendMessage,
 				NeedsReady: always,
 			},
 			accessRoute(collection{path: "/users", nameField: "user", exists: userExists, serveList: h.serveUsers, serveElement: h.serveUser}),
@@ -93,8 +90,8 @@ func API(n *node.Node) *httpd.API {
 			},
 			public("/version", h.serveVersion),
 		},
-		Etcd:         true,
-		BodyTooLarge: sendBodyTooLarge,
+		Etcd:  true,
+		Error: sendMessage,
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
 			sendMessage(ctx, fasthttp.StatusUnauthorized, errDenied.Cause)
 		},

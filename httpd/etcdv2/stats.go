@@ -1,6 +1,7 @@
 package etcdv2
 
 import (
+	"encoding/json"
 	"strconv"
 	"strings"
 	"time"
@@ -8,7 +9,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
-	"holdfast/internal/stablejson"
 	"holdfast/node"
 	"holdfast/transport/raftrpc"
 )
@@ -25,7 +25,7 @@ func serveStats(collect func(*node.Member) (stats any, ok bool)) httpd.Handler {
 			sendMessage(ctx, fasthttp.StatusForbidden, "not current leader")
 			return
 		}
-		body, err := stablejson.Marshal(stats)
+		body, err := json.Marshal(stats)
 		if err != nil {
 			sendMessage(ctx, fasthttp.StatusInternalServerError, err.Error())
 			return

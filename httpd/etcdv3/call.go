@@ -61,8 +61,12 @@ type call struct {
 var errStreamRejected = status.Error(codes.Unavailable,
 	"this node has too many streams or requests; try again later, or use another member")
 
-// unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
-func unimplemented(name string) *Method {
+// findMethod returns the method with a gRPC name, or else one that fails with Unimplemented. All unknown methods share one
+// set of metrics.
+func findMethod(name string) *Method {
+	if method := methodsByName()[name]; method != nil {
+		return method
+	}
 	return &Method{Name: "/unknown/unknown", Need: public, serve: func(*call) error {
 		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/getting-started/from-etcd.md", name)
 	}}
@@ -88,7 +92,7 @@ func (c *call) readMetadata(get func(key string) string) {
 	}
 }
 
-// run serves a call of either transport, and returns its gRPC status.
+// run serves a call of any transport, and returns its gRPC status.
 func (c *call) run() (err error) {
 	began := time.Now()
 	c.member = c.server.node.Member()
@@ -189,25 +193,28 @@ func receive[R any, P request[R]](c *call) (P, error) {
 	var in incoming
 	defer in.free()
 	var r P
-	read := func() (size, memory int, err error) {
+	var size int
+	read := func() (_, memory int, err error) {
 		if err := c.stream.RecvMsg(&in); err != nil {
 			return 0, 0, err
 		}
 		r = new(R)
-		memory, err = in.measure(c.server.limits, r)
-		return in.data.Len(), memory, err
+		size, memory, err = in.measure(c.server.limits, r)
+		return size, memory, err
 	}
 	if err := c.grant.Receive(read, func() error { return c.decode(&in, r) }); err != nil {
 		return nil, err
 	}
-	c.countRequest(firstKey(r), in.data.Len())
+	c.countRequest(firstKey(r), size)
 	if c.method.shape == blocking || c.method.shape == serverStream {
 		return r, c.awaitHalfClose()
 	}
 	return r, nil
 }
 
-// awaitHalfClose waits until a gRPC client has ended its side of a call that has a single request. gRPC would otherwise
+var errSurplusMessage = status.Error(codes.InvalidArgument, "the method accepts only one request message")
+
+// awaitHalfClose waits until an HTTP/2 client has ended its side of a call that has a single request. gRPC would otherwise
 // buffer further messages for as long as the call runs, and a few of them cannot be told from messages that were read.
 func (c *call) awaitHalfClose() error {
 	if _, isGRPC := c.stream.(grpc.ServerStream); !isGRPC {
@@ -219,7 +226,7 @@ func (c *call) awaitHalfClose() error {
 	if err == io.EOF { // gRPC never wraps it
 		return nil
 	}
-	return cmp.Or(err, status.Error(codes.InvalidArgument, "the method accepts only one request message"))
+	return cmp.Or(err, errSurplusMessage)
 }
 
 // unary adapts the handler of a method with a single request.

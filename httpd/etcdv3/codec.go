@@ -69,21 +69,47 @@ func (in *incoming) setJSON(text []byte) {
 	in.isJSON = true
 }
 
-// measure returns the memory needed to decode the request into a message and to serve it. It is much cheaper than
-// decoding, and rejects the requests that would be too expensive to decode.
-func (in *incoming) measure(limits mvcc.Limits, into proto.Message) (memory int, _ error) {
+// isCompressed reports whether the request must be expanded before it is decoded.
+func (in *incoming) isCompressed() bool { return !in.isJSON && isGzip(in.data.ReadOnlyData()) }
+
+// measure returns the size of the request without compression, and the memory needed to decode it into a message and to
+// serve it. It is much cheaper than decoding, and rejects the requests that would be too expensive to decode.
+func (in *incoming) measure(limits mvcc.Limits, into proto.Message) (size, memory int, _ error) {
 	data := in.data.ReadOnlyData()
-	if !in.isJSON {
-		elements, err := checkRequest(limits, data, into)
-		return requestMemory(len(data), elements), err
+	switch {
+	case in.isJSON:
+		// The request is one object, and each operation adds two.
+		objects := bytes.Count(data, []byte("{"))
+		if objects > 2*limits.TxnElements()+1 {
+			return 0, 0, mvcc.ErrTooManyOps
+		}
+		return len(data), requestMemory(len(data), objects), nil
+	case in.isCompressed():
+		if err := checkMessageSize(limits, declaredSize(data)); err != nil {
+			return 0, 0, err
+		}
+		size = max(int(declaredSize(data)), len(data))
+		elements := 0
+		if _, ok := into.(*pb.TxnRequest); ok { // they cannot be counted yet, so assume the maximum
+			elements = min(size/2, limits.TxnElements())
+		}
+		return size, requestMemory(size, elements), nil
 	}
-	// The request is one object, and each operation adds two.
-	objects := bytes.Count(data, []byte("{"))
-	if objects > 2*limits.TxnElements()+1 {
-		return 0, mvcc.ErrTooManyOps
-	}
-	return requestMemory(len(data), objects), nil
+	elements, err := checkRequest(limits, data, into)
+	return len(data), requestMemory(len(data), elements), err
 }
+
+// checkMessageSize rejects a message that is too large to be read or expanded at all. The code is gRPC's.
+func checkMessageSize(limits mvcc.Limits, size int64) error {
+	if size > int64(maxMessageBytes(limits)) {
+		return status.Errorf(codes.ResourceExhausted,
+			"grpc: received message larger than max (%d vs. %d)", size, maxMessageBytes(limits))
+	}
+	return nil
+}
+
+// maxMessageBytes returns the size up to which a message is read, even if the request limit then rejects it.
+func maxMessageBytes(limits mvcc.Limits) int { return limits.RequestBytes + messageSlackBytes }
 
 // checkRequest applies the request limits to the protobuf encoding of a message, and returns the number of its comparisons
 // and operations.
@@ -104,9 +130,13 @@ func checkRequest(limits mvcc.Limits, encoded []byte, message proto.Message) (el
 // message is an emptypb.Empty, which carries the raw request in them.
 func (c *call) decode(in *incoming, into proto.Message) error {
 	encoded := in.data.ReadOnlyData()
-	if in.isJSON { // convert it, so that all transports decode and limit a request in the same way
+	if in.isJSON || in.isCompressed() { // convert it, so that all transports decode and limit a request in the same way
+		convert := expand
+		if in.isJSON {
+			convert = c.method.convertRequest
+		}
 		var err error
-		encoded, err = c.method.convertRequest(encoded)
+		encoded, err = convert(encoded)
 		if err != nil {
 			return err
 		}

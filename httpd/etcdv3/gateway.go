@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
 	"holdfast/httpd"
 	"holdfast/internal/stablejson"
@@ -35,6 +37,9 @@ const (
 	chunkRequests = 3
 )
 
+// etcd's gateway passes on the content type of the call that it makes.
+var headerMetadataType, typeGRPC = []byte("Grpc-Metadata-Content-Type"), []byte(httpd.TypeGRPC)
+
 // methodsByPath indexes Methods by their gateway paths.
 var methodsByPath = sync.OnceValue(func() map[string]*Method {
 	index := map[string]*Method{}
@@ -50,10 +55,6 @@ var methodsByPath = sync.OnceValue(func() map[string]*Method {
 
 // gatewayRoutes returns the routes of the JSON gateway, which is served under two prefixes.
 func (s *server) gatewayRoutes() (routes []httpd.Route) {
-	sendUnavailable := func(ctx *fasthttp.RequestCtx, httpStatus int, text string) {
-		sendError(ctx, status.Error(codes.Unavailable, text), single)
-		ctx.SetStatusCode(httpStatus)
-	}
 	for _, prefix := range []string{"/v3", "/v3beta"} {
 		mayRunIndefinitely := func(ctx *fasthttp.RequestCtx) bool {
 			method := methodsByPath()[strings.TrimPrefix(string(ctx.Path()), prefix)]
@@ -66,7 +67,7 @@ func (s *server) gatewayRoutes() (routes []httpd.Route) {
 			Write:          perKey,
 			Serve:          s.serveJSON,
 			Slow:           mayRunIndefinitely,
-			Error:          sendUnavailable,
+			Error:          s.sendFailure,
 			SkipsAdmission: true, // each call is admitted once its size and its user are known
 		})
 	}
@@ -91,9 +92,15 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 
-	gatewayCall := s.newJSONCall(ctx, r, method)
+	deadline, err := deadlineOf(r.Header)
+	if err != nil {
+		sendError(ctx, err, method.shape)
+		return
+	}
+	gatewayCall := s.newJSONCall(ctx, r, method, deadline)
 	first, hasResponse := gatewayCall.next()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
+	ctx.Response.Header.SetCanonical(headerMetadataType, typeGRPC)
 	switch {
 	case !hasResponse:
 		_ = gatewayCall.Close()
@@ -127,10 +134,10 @@ type jsonCall struct {
 
 // newJSONCall prepares a gateway call as a coroutine, which does not run until its next function is called. The caller
 // must close the result.
-func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) *jsonCall {
+func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method, deadline time.Time) *jsonCall {
 	clientCtx, stopMonitoring := r.Context(ctx)
 	conn := r.CallConn()
-	callCtx, cancel := context.WithCancel(conn.Context())
+	callCtx, cancel := withDeadline(conn.Context(), deadline)
 	// A child context would inherit the cause of the disconnect, which has no gRPC status.
 	context.AfterFunc(clientCtx, cancel)
 
@@ -250,7 +257,7 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 	if j.err == nil || !j.method.shape.streamsResponses() {
 		return j.err
 	}
-	body, _ := stablejson.Marshal(errorBody(j.err, j.method.shape)) // never fails
+	body, _ := json.Marshal(errorBody(j.err, j.method.shape)) // never fails
 	_, err := to.Write(append(body, '\n'))
 	return err
 }
@@ -287,7 +294,26 @@ func writeJSON(to io.Writer, c *call, m *message, separator string) error {
 }
 
 func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
+	if status.Code(err) == codes.Unauthenticated {
+		// Status 401 requires the header. As in etcd, it names no scheme that would open a browser's prompt.
+		ctx.Response.Header.Set(fasthttp.HeaderWWWAuthenticate, status.Convert(err).Message())
+	}
 	httpd.SendJSON(ctx, httpStatus(status.Code(err)), errorBody(err, s))
+}
+
+// sendFailure implements httpd.Route.Error.
+func (s *server) sendFailure(ctx *fasthttp.RequestCtx, httpStatus int, text string) {
+	if httpStatus == http.StatusRequestEntityTooLarge {
+		text += fmt.Sprintf("; without base64, a request may have %d bytes (--max-request-bytes)", s.limits.RequestBytes)
+	}
+	byStatus := map[int]codes.Code{
+		http.StatusRequestTimeout:        codes.DeadlineExceeded,
+		http.StatusRequestEntityTooLarge: codes.ResourceExhausted, // as for a gRPC message of that size
+		http.StatusRequestURITooLong:     codes.InvalidArgument,
+		http.StatusServiceUnavailable:    codes.Unavailable,
+	}
+	sendError(ctx, status.Error(cmp.Or(byStatus[httpStatus], codes.Internal), text), single)
+	ctx.SetStatusCode(httpStatus)
 }
 
 // errorBody returns the JSON body for an error. etcd 3.6 changed the format, so the body includes both the old and the

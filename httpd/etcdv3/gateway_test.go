@@ -229,3 +229,37 @@ func FuzzJSONWriter(f *testing.F) {
 		}
 	})
 }
+
+func TestGatewayUsesHeadersAsEtcdDoes(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		post := func(path, header, body string) (*http.Response, string) {
+			c := m.connectJSON()
+			_, err := fmt.Fprintf(c.conn, "POST %s HTTP/1.1\r\nHost: h\r\n%s\r\n%s%s", path, header, chunked(body), lastChunk)
+			require.NoError(t, err)
+			resp, err := http.ReadResponse(c.in, nil)
+			require.NoError(t, err)
+			text, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			return resp, string(text)
+		}
+		const key = `{"key":"YQ=="}`
+		resp, _ := post("//v3/kv/put?a", "Accept: */*", key)
+		assert.Equal(t, http.StatusTemporaryRedirect, resp.StatusCode)
+		assert.Equal(t, "/v3/kv/put?a", resp.Header.Get("Location"))
+
+		for _, timeout := range []string{"1S", "0S", "99999999H"} {
+			resp, _ = post("/v3/kv/range", "Grpc-Timeout: "+timeout, key)
+			assert.Equal(t, http.StatusOK, resp.StatusCode, timeout)
+			assert.Equal(t, "application/grpc", resp.Header.Get("Grpc-Metadata-Content-Type"))
+		}
+		resp, _ = post("/v3/kv/range", "Grpc-Timeout: 1s", key)
+		assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
+		_, body := post("/v3/watch", "Grpc-Timeout: 1M", `{"create_request":`+key+`}`)
+		assert.Contains(t, body, `{"error":{"code":4,`)
+
+		m.secure()
+		resp, _ = post("/v3/kv/range", "Authorization: wrong", key)
+		assert.Equal(t, "etcdserver: invalid auth token", resp.Header.Get("WWW-Authenticate"))
+	})
+}

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"io"
 	"strconv"
-
-	"holdfast/internal/stablejson"
 
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -139,7 +138,7 @@ func (w *jsonWriter) convertScalar(f protoreflect.FieldDescriptor, n uint64) err
 		if _, err := io.ReadFull(w.in, text); err != nil {
 			return err
 		}
-		quoted, _ := stablejson.Marshal(string(text)) // never fails
+		quoted, _ := json.Marshal(string(text)) // never fails
 		w.out = append(w.out, quoted...)
 	case protoreflect.Int64Kind:
 		w.out = append(w.out, '"')

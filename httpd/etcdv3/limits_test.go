@@ -286,7 +286,8 @@ func TestDeeplyNestedTransactionsAreNotDecoded(t *testing.T) {
 			return r
 		}
 		in := incoming{data: mem.SliceBuffer(encoded(t, nested(mvcc.MaxTxnDepth+2)))}
-		assert.Equal(t, mvcc.ErrTooManyOps, errorOf(in.measure(m.node.V3Limits(), new(pb.TxnRequest))))
+		_, _, err := in.measure(m.node.V3Limits(), new(pb.TxnRequest))
+		assert.Equal(t, mvcc.ErrTooManyOps, err)
 		m.connectJSON().script(
 			"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
 			"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)),

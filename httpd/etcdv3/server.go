@@ -75,7 +75,7 @@ func API(n *node.Node, proxy Proxy, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
 	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
 	s := &server{node: n, proxy: proxy, cfg: cfg, limits: n.V3Limits()}
-	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
+	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer, GRPCOverHTTP1: s.serveHTTP1}
 }
 
 // server holds the state that all calls share.
@@ -104,7 +104,9 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 		grpc.InTapHandle(acceptCall),
 		grpc.ForceServerCodecV2(codec{}),
 		grpc.NumStreamWorkers(workers),
-		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes),
+		grpc.MaxRecvMsgSize(maxMessageBytes(s.limits)),
+		//lint:ignore SA1019 Its replacement is global, so it would also change the other servers and clients of a program.
+		grpc.RPCDecompressor(deferredGzip{}),
 		grpc.MaxHeaderListSize(httpd.MaxHeadBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxStreams),
 		grpc.StaticStreamWindowSize(httpd.StreamWindowBytes),
@@ -155,10 +157,7 @@ func (s *server) serveGRPC(_ any, stream grpc.ServerStream) error {
 	ctx := node.WithEarlyRejection(stream.Context())
 	name, _ := grpc.Method(ctx)
 	from, _ := peer.FromContext(ctx)
-	c := &call{server: s, method: methodsByName()[name], stream: stream, ctx: ctx, conn: httpd.CallConnAt(from.LocalAddr)}
-	if c.method == nil {
-		c.method = unimplemented(name)
-	}
+	c := &call{server: s, method: findMethod(name), stream: stream, ctx: ctx, conn: httpd.CallConnAt(from.LocalAddr)}
 	c.caller = c.conn.Caller()
 	header := ctx.Value(headerKey{}).(metadata.MD)
 	c.metadataBytes = metadataBytes(header)

@@ -193,21 +193,6 @@ func (c *socketCall) SendMsg(v any) error {
 	return w.Close()
 }
 
-// heldBuffer is a buffer that counts against the memory limit of a connection while it grows.
-type heldBuffer struct {
-	memory httpd.Buffer
-	bytes  []byte
-}
-
-// Write implements io.Writer.
-func (b *heldBuffer) Write(p []byte) (int, error) {
-	b.bytes = append(b.bytes, p...)
-	if !b.memory.Grow(cap(b.bytes)) {
-		return 0, net.ErrClosed
-	}
-	return len(p), nil
-}
-
 // handshake adapts a connection to the http.ResponseWriter that a websocket.Upgrader needs.
 type handshake struct{ net.Conn }
 

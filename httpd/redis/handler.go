@@ -22,7 +22,7 @@ type handler struct{ node *node.Node }
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
 	h := handler{node: n}
-	api := &httpd.API{Deny: h.sendDenial, DeniesUnknown: true}
+	api := &httpd.API{Deny: h.sendDenial, DeniesUnknown: true, Error: sendFailure}
 	rootRoute := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Root, Write: node.Root, Serve: serve, Local: node.Idle}
 	}
@@ -187,4 +187,9 @@ func requireMethod(ctx *fasthttp.RequestCtx, methods ...string) bool {
 // sendError responds with an error in Redis Enterprise's format.
 func sendError(ctx *fasthttp.RequestCtx, status int, code string, description any) {
 	httpd.SendJSON(ctx, status, map[string]any{"error_code": code, "description": description})
+}
+
+// sendFailure implements httpd.API.Error. The error code is the name of the status, such as "service_unavailable".
+func sendFailure(ctx *fasthttp.RequestCtx, status int, message string) {
+	sendError(ctx, status, strings.ToLower(strings.ReplaceAll(fasthttp.StatusMessage(status), " ", "_")), message)
 }

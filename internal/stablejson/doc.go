@@ -1,5 +1,3 @@
-// Package stablejson wraps encoding/json for API responses, which must not depend on the Go release that compiled the
-// server. Go 1.27 changed the text of decoding errors, the field paths in them, and the encoding of invalid UTF-8.
-//
-// Syntax errors have no position, because the releases count offsets differently.
+// Package stablejson decodes JSON with errors that are fit for an API's response. Those of encoding/json name Go types, and
+// their text changes between Go releases.
 package stablejson

@@ -1,23 +1,14 @@
 package stablejson
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
-	"reflect"
+	"strconv"
 	"strings"
 )
-
-// Marshal is like [json.Marshal], but always escapes U+FFFD, which replaces invalid UTF-8.
-func Marshal(v any) ([]byte, error) {
-	data, err := json.Marshal(v)
-	if bytes.Contains(data, []byte("\uFFFD")) { // ReplaceAll always copies
-		data = bytes.ReplaceAll(data, []byte("\uFFFD"), []byte(`\ufffd`))
-	}
-	return data, err
-}
 
 var (
 	// ErrSyntax reports malformed JSON.
@@ -28,7 +19,7 @@ var (
 
 // TypeError reports a well-formed value that its field does not accept.
 type TypeError struct {
-	Field string // a path without array indexes, such as "cluster.nodes"; empty for the top-level value
+	Field string // the path as written, without array indexes, such as "cluster.nodes"; empty for the top-level value
 	Value string // a description, such as "array" or "number -1"
 }
 
@@ -40,82 +31,35 @@ func (e *TypeError) Error() string {
 	return "field " + e.Field + " has the wrong type (" + e.Value + ")"
 }
 
-// Unmarshal is like [json.Unmarshal], but its error is ErrSyntax, ErrTruncated or a *TypeError. The "string" option
-// is not supported.
+var kindNames = map[jsontext.Kind]string{
+	'{': "object", '[': "array", '"': "string", '0': "number", 't': "bool", 'f': "bool", 'n': "null",
+}
+
+// Unmarshal is like [json.Unmarshal], but its error is ErrSyntax, ErrTruncated or a *TypeError.
 func Unmarshal(data []byte, v any) error {
-	err := json.Unmarshal(data, v)
-	if err == nil {
-		return nil
-	}
-	if json.Valid(data) {
-		return locate(data, reflect.TypeOf(v), "")
-	}
-	err = json.NewDecoder(bytes.NewReader(data)).Decode(new(json.RawMessage))
-	if err == io.EOF || err == io.ErrUnexpectedEOF { // never wrapped
-		return ErrTruncated
-	}
-	return ErrSyntax
-}
-
-// locate finds the first invalid value in data, which is well-formed but does not decode into type t. It decodes each
-// field and element separately, because Go 1.27 omits the path from the errors of a json.Unmarshaler.
-func locate(data []byte, t reflect.Type, path string) *TypeError {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	first, _ := decoder.Token() // the decoder cannot fail on well-formed data
-	var value json.RawMessage
+	// Only the new errors have the path of a value that a json.Unmarshaler rejects.
+	err := jsonv2.Unmarshal(data, v, json.DefaultOptionsV1(), json.ReportErrorsWithLegacySemantics(false))
+	mismatch, isMismatch := errors.AsType[*jsonv2.SemanticError](err)
 	switch {
-	case first == json.Delim('{') && t.Kind() == reflect.Struct:
-		fields := reflect.VisibleFields(t)
-		for decoder.More() {
-			token, _ := decoder.Token()
-			key, _ := token.(string)
-			_ = decoder.Decode(&value)
-			for _, field := range fields {
-				name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-				name = cmp.Or(name, field.Name)
-				isDecoded := field.IsExported() && !field.Anonymous && name != "-"
-				if isDecoded && strings.EqualFold(name, key) && !decodes(value, field.Type) {
-					return locate(value, field.Type, strings.TrimPrefix(path+"."+name, "."))
-				}
-			}
-		}
-	case first == json.Delim('[') && t.Kind() == reflect.Slice:
-		for decoder.More() {
-			_ = decoder.Decode(&value)
-			if !decodes(value, t.Elem()) {
-				return locate(value, t.Elem(), path)
-			}
+	case err == nil:
+		return nil
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return ErrTruncated
+	case !isMismatch:
+		return ErrSyntax
+	}
+	var names []string
+	for token := range mismatch.JSONPointer.Tokens() {
+		if _, err := strconv.Atoi(token); err != nil {
+			names = append(names, token)
 		}
 	}
-	return &TypeError{Field: path, Value: describe(first, t)}
-}
-
-// decodes reports whether data is a valid value of type t.
-func decodes(data []byte, t reflect.Type) bool {
-	return json.Unmarshal(data, reflect.New(t).Interface()) == nil
-}
-
-// describe describes a value that type t does not accept, given its first token.
-func describe(first json.Token, t reflect.Type) string {
-	switch first := first.(type) {
-	case json.Delim:
-		if first == '[' {
-			return "array"
-		}
-		return "object"
-	case json.Number:
-		if decodes([]byte("0"), t) { // t accepts other numbers
-			return "number " + first.String()
-		}
-		return "number"
-	case string:
-		return "string"
-	case bool:
-		return "bool"
+	value := kindNames[mismatch.JSONKind]
+	if mismatch.JSONKind == '0' && len(mismatch.JSONValue) > 0 { // the field accepts other numbers
+		value += " " + mismatch.JSONValue.String()
 	}
-	return "null"
+	if nested, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // from a json.Unmarshaler
+		value = nested.Value
+	}
+	return &TypeError{Field: strings.Join(names, "."), Value: value}
 }

@@ -10,12 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMarshalEscapesReplacementCharacter(t *testing.T) {
-	data, err := Marshal(map[string]string{"\xff": "é\\\xf0\x9f\uFFFD<"})
-	require.NoError(t, err)
-	assert.Equal(t, `{"\ufffd":"é\\\ufffd\ufffd\ufffd\u003c"}`, string(data))
-}
-
 type list []string
 
 func (l *list) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, (*[]string)(l)) }
@@ -39,17 +33,17 @@ func TestUnmarshalErrors(t *testing.T) {
 		{`{"id":tru`, "unexpected end of JSON input"},
 		{`{"id":1.x}`, "invalid JSON syntax"},
 		{`{} {`, "invalid JSON syntax"},
-		{strings.Repeat("[", 10001), "invalid JSON syntax"},
+		{`{"other":` + strings.Repeat("[", 10001), "invalid JSON syntax"},
 		{`[]`, "unexpected JSON array"},
 		{`{"-":1,"":1,"other":1e999,"id":-1}`, "field id has the wrong type (number -1)"},
 		{`{"id":true,"id":1}`, "field id has the wrong type (bool)"},
-		{`{"PEERURLS":["a",1]}`, "field peerURLs has the wrong type (number)"},
+		{`{"PEERURLS":["a",1]}`, "field PEERURLS has the wrong type (number)"},
 		{`{"cluster":[]}`, "field cluster has the wrong type (array)"},
 		{`{"cluster":{"nodes":[1]}}`, "field cluster.nodes has the wrong type (number)"},
 		{`{"cluster":{"nodes":{}}}`, "field cluster.nodes has the wrong type (object)"},
 		{`{"id":"a","cluster":{"nodes":1}}`, "field id has the wrong type (string)"},
 		{`{"time":"noon"}`, "field time has the wrong type (string)"},
-		{`{"version":"1"}`, "field Version has the wrong type (string)"},
+		{`{"version":"1"}`, "field version has the wrong type (string)"},
 		{`{"time":1}`, "field time has the wrong type (number)"},
 	} {
 		assert.EqualError(t, Unmarshal([]byte(c.data), new(request)), c.want, "%.40s", c.data)

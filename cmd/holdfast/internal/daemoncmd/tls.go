@@ -183,7 +183,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 func (c *certificates) clientTLS(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	options := o.TLS
 	options.NoAgentServers = true // requests are forwarded only to members
-	// gRPC clients offer only h2. All other clients must get HTTP/1.1, because HTTP/2 serves only gRPC.
+	// HTTP/2 serves only gRPC, whose clients offer only h2. A client that offers both gets HTTP/1.1, which serves everything.
 	options.NextProtos = []string{"http/1.1", "h2"}
 	if o.AutoTLS {
 		if err := selfSigned(o, &options); err != nil {

@@ -1,0 +1,44 @@
+package etcdv3
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/valyala/fasthttp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// timeoutUnits maps the last letter of a Grpc-Timeout header to its unit.
+var timeoutUnits = map[byte]time.Duration{
+	'H': time.Hour, 'M': time.Minute, 'S': time.Second, 'm': time.Millisecond, 'u': time.Microsecond, 'n': time.Nanosecond,
+}
+
+// deadlineOf returns the deadline that a request sets with its Grpc-Timeout header, such as "5S", or else the zero time.
+func deadlineOf(h *fasthttp.RequestHeader) (time.Time, error) {
+	text := h.Peek("Grpc-Timeout")
+	if len(text) == 0 {
+		return time.Time{}, nil
+	}
+	last := len(text) - 1
+	unit := timeoutUnits[text[last]]
+	count, err := strconv.ParseUint(string(text[:last]), 10, 64)
+	switch {
+	case err != nil || unit == 0:
+		return time.Time{}, status.Errorf(codes.InvalidArgument,
+			"invalid grpc-timeout %.40q; use an integer and one of the units H, M, S, m, u and n", text)
+	case count == 0 || count > uint64(math.MaxInt64/unit): // as in etcd's gateway, 0 means no timeout
+		return time.Time{}, nil
+	}
+	return time.Now().Add(time.Duration(count) * unit), nil
+}
+
+// withDeadline is like [context.WithDeadline], but the zero time means that there is no deadline.
+func withDeadline(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+	if deadline.IsZero() {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline)
+}

@@ -1,0 +1,58 @@
+package httpd
+
+import (
+	"context"
+	"testing"
+
+	"holdfast/internal/bubble"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// putOverHTTP1 sends a gRPC call that sets the key "a", and returns its HTTP status and its gRPC status.
+func (c *conn) putOverHTTP1() string {
+	const message = "\x00\x00\x00\x00\x03\x0a\x01a"
+	resp, _ := c.roundTrip("POST", "/etcdserverpb.KV/Put", message, "Content-Type: "+TypeGRPC)
+	return resp.Status[:3] + " " + resp.Trailer.Get("Grpc-Status")
+}
+
+func TestCertificateIdentifiesUserOfGRPCOverHTTP1(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixtureOver(t, Limits{}, withTLS)
+		f.server.certificateUsers = true
+		f.setAuth("PUT", "users/root", `{"user":"root","password":"root"}`)
+		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","password":"p"}`)
+		f.setAuth("PUT", "enable", "")
+		assert.Equal(t, "200 7", f.dial().putOverHTTP1(), "permission denied")
+		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["root"]}`)
+		assert.Equal(t, "200 0", f.dial().putOverHTTP1())
+	})
+}
+
+func TestClientAgentProxiesGRPCOverHTTP1(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		c.clientAgent(1)
+		assert.Equal(t, "200 0", c.dial(4).putOverHTTP1())
+		_, body := c.roundTrip(1, "POST", "/v3/kv/range", `{"key": "YQ=="}`)
+		assert.Contains(t, body, `"count":"1"`)
+	})
+}
+
+func TestGRPCOverHTTP1IsServedWhereGRPCIs(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		s := newServer(f.server.node, Config{DisabledPaths: []string{"/v3"}, HTTPOnlyPaths: []string{"/"}})
+		defer func() { assert.NoError(t, s.Shutdown(context.Background())) }()
+		all, err := f.clients.Listen("client:1")
+		require.NoError(t, err)
+		httpOnly, err := f.clients.Listen("client:2")
+		require.NoError(t, err)
+		go func() { assert.NoError(t, s.Serve(all)) }()
+		go func() { assert.NoError(t, s.ServeHTTPOnly(httpOnly)) }()
+
+		assert.Equal(t, "200 0", dial(t, f.clients, "client:1").putOverHTTP1(), "without the gateway")
+		assert.Equal(t, "404 ", dial(t, f.clients, "client:2").putOverHTTP1())
+	})
+}
