@@ -102,9 +102,13 @@ func (p plan) run() error {
 
 // calls returns the requests of the attack. A request appears several times if it should get more connections.
 func (p plan) calls(m manner, counts tallies) (calls []*call) {
+	encoder := messageEncoder{}
 	for _, t := range p.Targets {
 		all, specific := payloadsFor(t)
 		list := m.payloads(all)
+		if t.Encoding != "" { // large requests are now cheap to send
+			list = slices.Concat(list, all.largeInput)
+		}
 		if t.Method == authenticate && p.Token != "" {
 			valid := encode(&pb.AuthenticateRequest{Name: attackerUser, Password: password})
 			list = slices.Concat(list, slices.Repeat([]payload{valid}, len(list)))
@@ -114,6 +118,7 @@ func (p plan) calls(m manner, counts tallies) (calls []*call) {
 			weight = specificWeight
 		}
 		for _, content := range list {
+			content = encoder.encode(t, content)
 			calls = append(calls, slices.Repeat([]*call{p.newCall(t, content, counts.of(t.String()))}, weight)...)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"math"
 	"net"
 	"sync"
@@ -71,6 +70,9 @@ func newGRPCConn(socket net.Conn, request *call, client string) *grpcConn {
 	}
 	if request.authorization != "" {
 		headers = append(headers, hpack.HeaderField{Name: "token", Value: request.authorization})
+	}
+	if request.Encoding != "" {
+		headers = append(headers, hpack.HeaderField{Name: "grpc-encoding", Value: request.Encoding})
 	}
 	var block bytes.Buffer
 	encoder := hpack.NewEncoder(&block)
@@ -172,7 +174,7 @@ func (c *grpcConn) sendRequest(id uint32) {
 // sendMessage announces a message and sends its first n bytes.
 func (c *grpcConn) sendMessage(id uint32, message []byte, n int) {
 	const smallBytes = 256 // saves a frame for a small message, without copying a large one
-	start := binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)))
+	start := c.call.prefix(message)
 	c.sendData(id, append(start, message[:min(n, smallBytes)]...))
 	c.sendData(id, message[min(n, smallBytes):n])
 }

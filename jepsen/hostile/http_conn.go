@@ -35,6 +35,8 @@ func newHTTPConn(socket net.Conn, request *call, client string) *httpConn {
 	case request.Protocol == overWebSocket:
 		head += "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n" +
 			"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
+	case request.Protocol == overProxy:
+		head += "Content-Type: application/grpc\r\nGrpc-Encoding: " + request.Encoding + "\r\n"
 	case request.Path == v2Keys:
 		head += "Content-Type: application/x-www-form-urlencoded\r\n"
 	default:
@@ -141,5 +143,8 @@ func (c *httpConn) readResponse() (int, error) {
 	}
 	c.call.tally.add("status " + strconv.Itoa(response.StatusCode))
 	_, err = io.Copy(io.Discard, response.Body)
+	if code := response.Trailer.Get("Grpc-Status"); code != "" {
+		c.call.tally.add("status " + code)
+	}
 	return response.StatusCode, err
 }

@@ -48,7 +48,9 @@ func TestRowsCoverEveryMethodAndRoute(t *testing.T) {
 	require.Contains(t, want, "DELETE /v2/keys/{key}")
 	want = append(want, "POST /v3beta/kv/range", "GET /db/v1/status") // aliases
 	for _, m := range etcdv3.Methods() {
-		want = append(want, "POST "+m.Name)
+		for _, protocol := range []string{"gRPC", "gRPC/1.1"} {
+			want = append(want, protocol+" POST "+m.Name, protocol+" POST "+m.Name+" gzip")
+		}
 		if m.Path != "" {
 			want = append(want, "POST /v3"+m.Path, "GET /v3"+m.Path) // GET opens a WebSocket
 		}
@@ -72,6 +74,7 @@ func TestRowsCoverEveryMethodAndRoute(t *testing.T) {
 				require.NotEmpty(t, row.targets, row.Name())
 				for _, c := range (plan{Targets: row.targets}).calls(m, tallies{}) {
 					called[c.Verb+" "+c.Path] = true
+					called[c.target.String()] = true
 				}
 			}
 			for _, name := range want {

@@ -27,6 +27,7 @@ type protocol string
 
 const (
 	overGRPC      protocol = "gRPC"
+	overProxy     protocol = "gRPC/1.1" // gRPC over HTTP/1.1, as some proxies send it
 	overHTTP      protocol = "HTTP"
 	overWebSocket protocol = "WebSocket"
 	overOpsPort   protocol = "ops" // HTTP on the operations port
@@ -38,9 +39,12 @@ type target struct {
 	Verb     string // the HTTP method
 	Path     string // may contain parameters such as {key}
 	Method   string // the gRPC method that serves the target, if any
+	Encoding string // "gzip" if the gRPC messages are compressed, or else ""
 }
 
-func (t target) String() string { return fmt.Sprintf("%s %s %s", t.Protocol, t.Verb, t.Path) }
+func (t target) String() string {
+	return strings.TrimSpace(fmt.Sprintf("%s %s %s %s", t.Protocol, t.Verb, t.Path, t.Encoding))
+}
 
 const (
 	authenticate = "/etcdserverpb.Auth/Authenticate"
@@ -50,12 +54,16 @@ const (
 )
 
 // groups lists the groups of targets in the order of the table.
-var groups = []string{"KV", "Watch", "Lease", "admin", "logins", "gateway", "v2-keys", "HTTP"}
+var groups = []string{"KV", "Watch", "Lease", "admin", "logins", "gateway", "proxied", "gzip", "v2-keys", "HTTP"}
 
 // group returns the group of targets that are attacked together with t.
 func (t target) group() string {
 	service, _, _ := strings.Cut(strings.TrimPrefix(t.Method, "/"), "/")
 	switch {
+	case t.Encoding != "":
+		return "gzip"
+	case t.Protocol == overProxy:
+		return "proxied"
 	case t.Method == authenticate, t.Path == passwordCheck:
 		return "logins"
 	case t.Path == v2Keys:
@@ -100,7 +108,11 @@ func (a API) targets() ([]target, error) {
 	all := slices.Clone(unlistedTargets)
 	gatewayMethods := map[string]string{}
 	for name, path := range a.Methods {
-		all = append(all, target{Protocol: overGRPC, Verb: http.MethodPost, Path: name, Method: name})
+		for _, p := range []protocol{overGRPC, overProxy} {
+			for _, encoding := range []string{"", "gzip"} {
+				all = append(all, target{Protocol: p, Verb: http.MethodPost, Path: name, Method: name, Encoding: encoding})
+			}
+		}
 		if path != "" {
 			gatewayMethods["/v3"+path] = name
 			all = append(all, target{Protocol: overWebSocket, Verb: http.MethodGet, Path: "/v3" + path, Method: name})
