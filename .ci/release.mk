@@ -43,7 +43,7 @@ jepsen: faults ## test real processes with faults and operators' mistakes (needs
 	bin/holdfast-jepsen run --time 1m --preset stops
 	bin/holdfast-jepsen run --time 2m --preset powercut
 
-hostile: ## attack a member with hostile clients, also with a full store (needs root; about 20 minutes)
+hostile: ## attack a member with hostile clients, also with a full store (needs root; about 25 minutes)
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-jepsen
 	bin/holdfast-jepsen hostile $(TESTARGS)
 	bin/holdfast-jepsen hostile --store 200 $(TESTARGS)

@@ -1,7 +1,7 @@
 // Package httpd is a node's HTTP server. It manages connections and their limits, and has the router that authorizes
 // and audits every HTTP/1 request or, on a client agent, passes it to an [Agent]. It has no API of its own. gRPC calls
-// bypass the router: package httpd/etcdv3 dispatches them, with the same authorization in package node and the limits
-// and audit log of a [CallConn].
+// have no routes, even over HTTP/1.1 (see [Exchange]): package httpd/etcdv3 dispatches them, with the same authorization
+// in package node and the limits and audit log of a [CallConn].
 //
 // Each API is a subpackage that returns an [API]: a table of routes whose handlers parse a request, call package node
 // and encode the result. Package httpd/daemon mounts them. To add an API, write such a package, add it to daemon.Mount,

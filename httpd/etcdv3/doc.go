@@ -1,7 +1,7 @@
 // Package etcdv3 serves etcd's v3 API over gRPC and through its JSON gateway. Responses and errors are those of etcd
 // 3.7. docs/getting-started/from-etcd.md lists the main differences, and jepsen/external/etcd37/compare the others.
 //
-// Each method is a row in methods.go, with its permission, its gateway path and its handler. Both transports pass a
+// Each method is a row in methods.go, with its permission, its gateway path and its handler. All transports pass a
 // call to the same function, which authorizes it and runs the handler. On a client agent it passes the call to a
 // [Proxy] instead.
 //
