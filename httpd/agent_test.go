@@ -281,6 +281,11 @@ func TestClientAgentIsManagedOnlyFromItsHost(t *testing.T) {
 		{local: "0.0.0.0", remote: "0.0.0.0"}:     false,
 	} {
 		assert.Equal(t, same, isSameHost(p), "%+v", p)
+		for header, isDirect := range map[string]bool{"Accept": true, "X-Forwarded-For": false, "Forwarded": false} {
+			r := Request{Header: new(fasthttp.RequestHeader), conn: p}
+			r.Header.Set(header, "10.0.0.3")
+			assert.Equal(t, same && isDirect, r.Caller().SameHost, "%+v with %s", p, header)
+		}
 	}
 }
 

@@ -52,7 +52,7 @@ type serverConn struct {
 	writesKey atomic.Bool
 	// writes counts the v3 writes that are executing.
 	writes atomic.Int32
-	// flushBy is fasthttpConn.respondBy in Unix nanoseconds while the response to a key write is being sent, or else 0.
+	// flushBy is the end of responseGrace in Unix nanoseconds while the response to a write is being sent, or else 0.
 	flushBy atomic.Int64
 	closed  sync.Once
 	// untracked is set when clientMemory no longer counts this connection. Guarded by clientMemory.mu.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httputil"
@@ -73,6 +74,7 @@ func (r *Request) Exchange(ctx *fasthttp.RequestCtx, serve func(*Exchange) http.
 		}
 		e.body = uploadBody(framing, e.in)
 		e.ctx, e.cancel = context.WithCancel(c.lifetime)
+		c.setIdle()      // until the call is admitted, the connection only waits for its client
 		defer e.finish() // before the connection is used again, and also after a panic
 		return e.writeTrailers(serve(e)) == nil && e.keepAlive && e.ctx.Err() == nil
 	}, func() {})
@@ -110,7 +112,7 @@ func (e *Exchange) endBody() error {
 	if e.chunked {
 		var end [2]byte
 		if _, err := io.ReadFull(e.in, end[:]); err != nil {
-			return err
+			return fmt.Errorf("read the end of the body: %w", err) // io.EOF itself would mean that the body is complete
 		}
 		if string(end[:]) != "\r\n" {
 			return errRequestTrailers
@@ -135,6 +137,7 @@ func (e *Exchange) endBody() error {
 // closed.
 func (e *Exchange) finish() {
 	e.cancel()
+	e.conn.flushBy.Store(0)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.finished = true

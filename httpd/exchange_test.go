@@ -3,6 +3,7 @@ package httpd
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"holdfast/internal/bubble"
 
@@ -10,10 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// putOverHTTP1 sends a gRPC call that sets the key "a", and returns its HTTP status and its gRPC status.
+// This call sets the key "a".
+const putMethod, putMessage = "/etcdserverpb.KV/Put", "\x00\x00\x00\x00\x03\x0a\x01a"
+
+// putOverHTTP1 sends the call, and returns its HTTP status and its gRPC status.
 func (c *conn) putOverHTTP1() string {
-	const message = "\x00\x00\x00\x00\x03\x0a\x01a"
-	resp, _ := c.roundTrip("POST", "/etcdserverpb.KV/Put", message, "Content-Type: "+TypeGRPC)
+	resp, _ := c.roundTrip("POST", putMethod, putMessage, "Content-Type: "+TypeGRPC)
 	return resp.Status[:3] + " " + resp.Trailer.Get("Grpc-Status")
 }
 
@@ -27,6 +30,22 @@ func TestCertificateIdentifiesUserOfGRPCOverHTTP1(t *testing.T) {
 		assert.Equal(t, "200 7", f.dial().putOverHTTP1(), "permission denied")
 		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["root"]}`)
 		assert.Equal(t, "200 0", f.dial().putOverHTTP1())
+	})
+}
+
+// The client may have written a newer value through another member in the meantime.
+func TestCanceledGRPCWriteOverHTTP1DoesNotWaitForMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		c.restartIsolated()
+		conn := c.dial(3)
+		conn.send(request("POST", putMethod, putMessage, "Content-Type: "+TypeGRPC))
+		synctest.Wait()
+		require.NoError(t, conn.Close())
+		synctest.Wait()
+		calls := c.server(3).Stats().GRPC.Methods
+		require.Len(t, calls, 1)
+		assert.Equal(t, map[string]uint64{"Canceled": 1}, calls[0].Handled)
 	})
 }
 

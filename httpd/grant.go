@@ -280,6 +280,9 @@ func (g *Grant) Close(o Outcome) {
 	g.ticket.release()
 	g.endScan()
 	if g.writing {
+		if !c.http2.Load() { // the response may still be buffered
+			c.flushBy.Store(time.Now().Add(responseGrace).UnixNano())
+		}
 		c.writes.Add(-1)
 	}
 	if g.stream != nil {

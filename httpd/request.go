@@ -97,8 +97,13 @@ func (r *Request) KeyCaller() node.Caller {
 func (r *Request) Caller() node.Caller {
 	c := r.KeyCaller()
 	c.OverTLS = r.overTLS()
-	c.SameHost = isSameHost(r.conn)
+	c.SameHost = isSameHost(r.conn) && !r.isForwarded()
 	return c
+}
+
+// isForwarded reports whether a reverse proxy has marked the request, whose client may then be on any host.
+func (r *Request) isForwarded() bool {
+	return len(r.Header.Peek(fasthttp.HeaderXForwardedFor)) > 0 || len(r.Header.Peek(fasthttp.HeaderForwarded)) > 0
 }
 
 func (r *Request) overTLS() bool { return transport.IsTLS(acceptedConn(r.conn)) }

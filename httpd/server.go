@@ -203,7 +203,11 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			if recovered := recover(); recovered != nil {
 				s.logPanic(recovered)
 				ctx.Response.Reset()
-				s.fail(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
+				message := "internal error; see this member's log"
+				if !ctx.IsGet() && !ctx.IsHead() {
+					message = "outcome unknown: " + message
+				}
+				s.fail(ctx, fasthttp.StatusInternalServerError, message)
 				ctx.SetConnectionClose()
 			}
 			s.endRequest(ctx, conn)

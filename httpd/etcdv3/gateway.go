@@ -92,7 +92,8 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 
-	deadline, err := deadlineOf(r.Header)
+	const isGateway = true
+	deadline, err := deadlineOf(r.Header, isGateway)
 	if err != nil {
 		sendError(ctx, err, method.shape)
 		return

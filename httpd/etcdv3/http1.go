@@ -32,6 +32,9 @@ type http1Call struct {
 	// mayCompress is set if the client has announced gzip. Each message still has its own flag.
 	mayCompress    bool
 	messageTimeout time.Duration
+	// request is the message that readMessage has read last, and requestErr its result.
+	request    heldBuffer
+	requestErr error
 }
 
 // serveHTTP1 serves a gRPC call as serveGRPC does, with the HTTP headers as its metadata.
@@ -42,10 +45,12 @@ func (s *server) serveHTTP1(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		call:           call{server: s, method: findMethod(string(r.Path)), conn: conn, caller: conn.Caller()},
 		mayCompress:    encoding == gzipName,
 		messageTimeout: r.BodyTimeout(),
+		request:        heldBuffer{memory: conn.NewBuffer()},
 	}
 	c.stream = c
 	c.readMetadata(func(key string) string { return string(r.Header.Peek(key)) })
-	deadline, err := deadlineOf(r.Header)
+	const isGateway = false
+	deadline, err := deadlineOf(r.Header, isGateway)
 	if !c.mayCompress && encoding != "" && encoding != "identity" {
 		err = status.Errorf(codes.Unimplemented, "grpc-encoding %.40q is not supported; use gzip", encoding)
 	}
@@ -57,6 +62,11 @@ func (s *server) serveHTTP1(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		defer cancel()
 		c.ctx = callCtx
 		c.exchange = e
+		if c.method.shape != bidiStream && methodsByName()[c.method.Name] != nil { // an unknown method may be a stream
+			// A disconnect is noticed only after the request's end. It must cancel a write that waits for the member.
+			c.requestErr = c.readMessage()
+			defer c.dropRequest()
+		}
 		return trailersOf(c.run())
 	})
 }
@@ -71,9 +81,24 @@ func trailersOf(err error) http.Header {
 	return trailers
 }
 
-// RecvMsg implements stream. A stream of requests may be idle between its messages. Any other request must be complete before
-// it is executed, so that a disconnect is noticed and the connection can be reused.
+// RecvMsg implements stream.
 func (c *http1Call) RecvMsg(v any) error {
+	defer c.dropRequest() // the call's grant counts it from here on
+	if c.method.shape == bidiStream {
+		c.requestErr = c.readMessage()
+	}
+	v.(*incoming).data = mem.SliceBuffer(c.request.bytes)
+	return c.requestErr
+}
+
+func (c *http1Call) dropRequest() {
+	c.request.bytes = nil
+	c.request.memory.Release()
+}
+
+// readMessage reads the next message into c.request. A stream of requests may be idle between its messages. For any other
+// method, the body must end after the message.
+func (c *http1Call) readMessage() error {
 	var prefix [prefixBytes]byte
 	started := 0
 	if c.method.shape == bidiStream {
@@ -98,12 +123,10 @@ func (c *http1Call) RecvMsg(v any) error {
 		return err
 	}
 
-	body := heldBuffer{memory: c.conn.NewBuffer()}
-	defer body.memory.Release()
-	if err := body.readFull(c.exchange, int(size)); err != nil {
+	if err := c.request.readFull(c.exchange, int(size)); err != nil {
 		return c.statusOfRead(unexpected(err))
 	}
-	if isCompressed && !isGzip(body.bytes) {
+	if isCompressed && !isGzip(c.request.bytes) {
 		return statusOfExpansion(errNotGzip)
 	}
 	if c.method.shape != bidiStream {
@@ -111,7 +134,6 @@ func (c *http1Call) RecvMsg(v any) error {
 			return cmp.Or(c.statusOfRead(err), errSurplusMessage)
 		}
 	}
-	v.(*incoming).data = mem.SliceBuffer(body.bytes)
 	return nil
 }
 

@@ -180,6 +180,7 @@ func TestInvalidHTTP1CallsChangeNothing(t *testing.T) {
 			"not gzip":           {head + "Grpc-Encoding: gzip\r\n" + chunked(framed(1, message)) + lastChunk, "13 cannot decompress"},
 			"other compression":  {head + "Grpc-Encoding: br\r\n" + chunked(put) + lastChunk, "12 grpc-encoding %22br%22"},
 			"invalid timeout":    {head + "Grpc-Timeout: 5s\r\n" + chunked(put) + lastChunk, "3 invalid grpc-timeout"},
+			"zero timeout":       {head + "Grpc-Timeout: 0n\r\n" + chunked(put) + lastChunk, "4 "},
 			"expired timeout":    {grpcHead(pb.Watch_Watch_FullMethodName) + "Grpc-Timeout: 1S\r\n\r\n", "4 "},
 			"line in the method": {grpcHead("/a%0d%0aGrpc-Status:%200") + "\r\n", "12 holdfast does not implement %2Fa%0D%0A"},
 		} {
@@ -190,6 +191,21 @@ func TestInvalidHTTP1CallsChangeNothing(t *testing.T) {
 			assert.True(t, strings.HasPrefix(got, c.want), "%s: %s", name, got)
 		}
 		assert.EqualValues(t, 2, m.put("a", nil))
+	})
+}
+
+func TestDisconnectCancelsHTTP1Call(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, httpd.Limits{})
+		request := grpcHead(pb.Watch_Watch_FullMethodName) + chunked(framed(0, nil)) + lastChunk
+		for i, missing := range []int{0, 1, len("\r\n"), len(lastChunk)} {
+			conn := m.dial("client")
+			_, err := io.WriteString(conn, request[:len(request)-missing])
+			require.NoError(t, err)
+			synctest.Wait()
+			require.NoError(t, conn.Close())
+			m.await(func(s httpd.Stats) bool { return count(s, pb.Watch_Watch_FullMethodName, "Canceled") == uint64(i+1) })
+		}
 	})
 }
 

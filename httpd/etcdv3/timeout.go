@@ -17,7 +17,8 @@ var timeoutUnits = map[byte]time.Duration{
 }
 
 // deadlineOf returns the deadline that a request sets with its Grpc-Timeout header, such as "5S", or else the zero time.
-func deadlineOf(h *fasthttp.RequestHeader) (time.Time, error) {
+// A timeout of 0 has expired in gRPC, but is ignored by etcd's gateway.
+func deadlineOf(h *fasthttp.RequestHeader, isGateway bool) (time.Time, error) {
 	text := h.Peek("Grpc-Timeout")
 	if len(text) == 0 {
 		return time.Time{}, nil
@@ -29,7 +30,7 @@ func deadlineOf(h *fasthttp.RequestHeader) (time.Time, error) {
 	case err != nil || unit == 0:
 		return time.Time{}, status.Errorf(codes.InvalidArgument,
 			"invalid grpc-timeout %.40q; use an integer and one of the units H, M, S, m, u and n", text)
-	case count == 0 || count > uint64(math.MaxInt64/unit): // as in etcd's gateway, 0 means no timeout
+	case count == 0 && isGateway, count > uint64(math.MaxInt64/unit):
 		return time.Time{}, nil
 	}
 	return time.Now().Add(time.Duration(count) * unit), nil

@@ -49,10 +49,11 @@ func (c *Client) Bootstrap(ctx context.Context) (status BootstrapStatus, raw []b
 		return status, nil, err
 	}
 	var body struct {
-		Status *BootstrapStatus `json:"bootstrap_status"`
+		Status      *BootstrapStatus `json:"bootstrap_status"`
+		Description string           // of an error
 	}
 	if json.Unmarshal(resp.Body, &body) != nil || body.Status == nil {
-		return status, nil, resp.apiError("")
+		return status, nil, resp.apiError(body.Description)
 	}
 	return *body.Status, resp.Body, nil
 }
