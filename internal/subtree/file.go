@@ -66,6 +66,9 @@ func (t Text) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (t *Text) UnmarshalJSON(data []byte) error {
+	if !utf8.Valid(data) { // json.Unmarshal would replace the bytes
+		return fmt.Errorf("the text %.60q is not valid UTF-8, so the file was saved in another encoding", data)
+	}
 	var binary binaryText
 	if json.Unmarshal(data, &binary) != nil || binary.Base64 == nil {
 		return json.Unmarshal(data, (*string)(t))

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"holdfast/internal/textfile"
 )
 
 // Options configures the certificates of a port. All files are PEM-encoded.
@@ -447,23 +449,16 @@ func checkValidity(file string, c *x509.Certificate) error {
 	return nil
 }
 
-// maxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
-const maxFileBytes = 4 << 20
+// MaxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
+const MaxFileBytes = 4 << 20
 
-// readFile reads a certificate, key or CRL file of at most maxFileBytes. Its errors suggest a fix.
+// readFile reads a certificate, key or CRL file of at most MaxFileBytes. Its errors suggest a fix.
 func readFile(name string) ([]byte, error) {
-	info, err := os.Stat(name)
-	if err != nil {
-		return nil, explainFileError(name, err)
+	content, err := textfile.ReadFile(name, MaxFileBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
+		return nil, fmt.Errorf("%s: %w; specify a PEM file", name, errors.Unwrap(err))
 	}
-	if info.Size() > maxFileBytes {
-		return nil, fmt.Errorf("%s: file is larger than %d bytes; specify a PEM file", name, maxFileBytes)
-	}
-	content, err := os.ReadFile(name)
-	if err != nil {
-		return nil, explainFileError(name, err)
-	}
-	return content, nil
+	return content, explainFileError(name, err)
 }
 
 // explainFileError rewrites a file system error as "name: cause; fix", like the other errors of this package.

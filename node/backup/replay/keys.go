@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 
+	"holdfast/internal/textfile"
 	"holdfast/node/backup"
 	"holdfast/node/backup/archive"
 
@@ -20,8 +20,7 @@ import (
 )
 
 const (
-	keyPrefix       = "AGE-SECRET-KEY-"
-	maxKeyFileBytes = 64 << 10
+	keyPrefix = "AGE-SECRET-KEY-"
 	// An unencrypted snapshot begins with gzipMagic, and an unencrypted log file with zstdMagic.
 	gzipMagic, zstdMagic = "\x1f\x8b", "\x28\xb5\x2f\xfd"
 	// keyCheckSnapshots bounds the requests of [CheckKeys], which a member with the wrong key repeats at each log interval.
@@ -96,17 +95,9 @@ func ReadKeys(path string) (Keys, error) {
 	if strings.Contains(path, keyPrefix) {
 		return Keys{}, errors.New("key file: expected a path, but found a key")
 	}
-	file, err := os.Open(path)
+	text, err := textfile.ReadFile(path, textfile.MaxSecretBytes)
 	if err != nil {
 		return Keys{}, fmt.Errorf("key file: %v", err)
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxKeyFileBytes+1))
-	if err != nil {
-		return Keys{}, fmt.Errorf("key file: %v", err)
-	}
-	if len(text) > maxKeyFileBytes {
-		return Keys{}, fmt.Errorf("key file: %s is larger than %d bytes", path, maxKeyFileBytes)
 	}
 	keys, err := ParseKeys(string(text))
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -168,11 +167,4 @@ func SplitList(text string) (list []string) {
 		}
 	}
 	return list
-}
-
-// ReadFirstLine returns the first line of a file without its line ending, which is how all flags read a password.
-func ReadFirstLine(path string) (string, error) {
-	content, err := os.ReadFile(path)
-	line, _, _ := strings.Cut(string(content), "\n")
-	return strings.TrimSuffix(line, "\r"), err
 }

@@ -1,7 +1,10 @@
 package ctl
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +13,11 @@ import (
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/bucket"
+	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/internal/textfile"
+	"holdfast/node/backup/archive"
 
+	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
 )
 
@@ -167,12 +174,30 @@ func openSeekable(ctx context.Context, cmd *cli.Command, name string) (*os.File,
 		}
 		defer file.Close()
 	}
-	file, err := copyToTemporary(input)
+	buffered := bufio.NewReaderSize(input, etcdfile.HeaderBytes)
+	header, err := buffered.Peek(etcdfile.HeaderBytes)
+	switch {
+	case err == nil && !beginsKnownFormat(header): // it may be endless, and would fill the disk
+		return nil, fmt.Errorf("the first %s are not the start of a snapshot or an export", humanize.IBytes(etcdfile.HeaderBytes))
+	case err != nil && err != io.EOF:
+		return nil, err
+	}
+	file, err := copyToTemporary(buffered)
 	if err != nil {
 		// Do not wrap, because callers strip the context from a PathError.
 		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), stripPath(err))
 	}
 	return file, nil
+}
+
+// gzipMagic begins Holdfast's snapshots, and compressed snapshots of etcd.
+const gzipMagic = "\x1f\x8b"
+
+// beginsKnownFormat reports whether header can be the start of a snapshot or an export.
+func beginsKnownFormat(header []byte) bool {
+	token, err := json.NewDecoder(textfile.NewReader(bytes.NewReader(header), maxExportBytes)).Token()
+	return err == nil && token == json.Delim('{') || etcdfile.IsDatabase(bytes.NewReader(header)) ||
+		bytes.HasPrefix(header, []byte(gzipMagic)) || bytes.HasPrefix(header, []byte(archive.EncryptedPrefix))
 }
 
 // copyToTemporary copies from to an unlinked temporary file, and returns the file positioned at the start.

@@ -163,6 +163,9 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	if advice := snapshotAdvice(line.Command); advice != "" && failure.Code == program.ExitUsage {
 		failure.Text += "; " + advice
 	}
+	if advice, ok := app.Metadata[passwordAdviceKey].(string); ok && failure.Code == exitDenied {
+		failure.Text += "; " + advice
+	}
 	if line.ForAgent {
 		failure.Text += `; to start a node, run "holdfast agent" with these flags`
 	}

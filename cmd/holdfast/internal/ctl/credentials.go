@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,10 @@ import (
 	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
 )
+
+// passwordAdviceKey is the key in the root command's metadata of the advice about a password file, which is shown only if access
+// is denied.
+const passwordAdviceKey = "password advice"
 
 // authenticate sets the client's credentials from the global flags. If both a user and a token are set, the command
 // line takes precedence over the environment.
@@ -61,12 +64,17 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 // findPassword returns the password of the named user. prefix is prepended to flag names. The environment is consulted
 // only if prefix is empty, so that the cluster's password is not sent to another server.
 func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
-	if file := cmd.String(prefix + "password-file"); file != "" {
-		password, err := cmdline.ReadFirstLine(file)
+	if flag := prefix + "password-file"; cmd.String(flag) != "" {
+		file, err := cmdline.ReadPasswordFile(cmd.String(flag))
 		if err != nil {
-			return "", commandError("password", "--"+prefix+"password-file", err, "specify a readable file")
+			return "", commandError("password", "--"+flag, err, "specify a readable file with the password on its first line")
 		}
-		return password, nil
+		if file.IsMarked {
+			cmd.Root().Metadata[passwordAdviceKey] = "--" + flag + ": " + cmdline.MarkAdvice
+		} else if invisible := cmdline.InvisibleCharacters(file.Line); invisible != "" {
+			cmd.Root().Metadata[passwordAdviceKey] = "--" + flag + ": " + invisible
+		}
+		return file.Line, nil
 	}
 
 	forOtherServer := prefix != ""
@@ -103,11 +111,15 @@ func newPassword(cmd *cli.Command) (string, error) {
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return promptPassword(cmd, f, "New password: ")
 	}
-	line, _ := bufio.NewReader(in).ReadString('\n') // treat a read error as the end of the line
-	line = strings.TrimRight(line, "\r\n")
-	if line == "" {
-		return "", commandError("new password", "standard input", errors.New("no input"),
-			"pipe the password to the command")
+	line, err := cmdline.ReadPassword(in)
+	if err == nil && line == "" {
+		err = errors.New("no input")
+	}
+	if err != nil {
+		return "", commandError("new password", "standard input", err, "pipe the password to the command")
+	}
+	if invisible := cmdline.InvisibleCharacters(line); invisible != "" {
+		cmdline.Warn(cmd, "standard input: %s", invisible)
 	}
 	return line, nil
 }

@@ -20,6 +20,7 @@ import (
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
 	"holdfast/internal/subtree"
+	"holdfast/internal/textfile"
 	"holdfast/kernel"
 	"holdfast/node/backup/archive"
 	"holdfast/node/changes"
@@ -28,6 +29,9 @@ import (
 )
 
 const sourceAdvice = `nothing was changed; specify the URL of an etcd member, an etcd data directory, a snapshot, or the output of "holdfast export"`
+
+// maxExportBytes limits an export, which is decoded in memory.
+const maxExportBytes = 64 << 30
 
 // sameCommandConfirmed describes the command that skips a prompt, where its arguments cannot be repeated.
 const sameCommandConfirmed = "the same command with --yes"
@@ -73,10 +77,9 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 		return contents.State, nil, nil
 	}
 
-	const gzipMagic = "\x1f\x8b"
 	buffered := bufio.NewReader(input)
 	if start, _ := buffered.Peek(len(gzipMagic)); string(start) != gzipMagic { // ReadFile reports a read error
-		file, err := subtree.ReadFile(buffered)
+		file, err := subtree.ReadFile(textfile.NewReader(buffered, maxExportBytes))
 		if _, notJSON := errors.AsType[*json.SyntaxError](err); notJSON || errors.Is(err, io.EOF) {
 			err = fmt.Errorf("the file is damaged, or is neither a snapshot nor an export: %w", err)
 		}

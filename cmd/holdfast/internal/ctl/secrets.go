@@ -19,6 +19,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
+	"holdfast/internal/textfile"
 	"holdfast/node/keystore"
 
 	"github.com/urfave/cli/v3"
@@ -145,8 +146,8 @@ func readSecret(ctx context.Context, cmd *cli.Command, name string) (string, err
 		defer fmt.Fprintln(cmd.Root().ErrWriter)
 		return readHidden(ctx, int(f.Fd()))
 	}
-	const readLimit = keystore.MaxValueBytes + 3 // leave room for "\r\n" and one more byte, to detect an oversized value
-	value, err := io.ReadAll(io.LimitReader(in, readLimit))
+	const readLimit = 4 * keystore.MaxValueBytes // leaves room for UTF-16; the server checks the length of the value
+	value, err := io.ReadAll(textfile.NewReader(in, readLimit))
 	return strings.TrimSuffix(strings.TrimSuffix(string(value), "\n"), "\r"), err
 }
 

@@ -6,8 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
+
+	"holdfast/internal/textfile"
 
 	yamlv2 "go.yaml.in/yaml/v2"
 	"go.yaml.in/yaml/v3"
@@ -77,9 +78,9 @@ func (v *yamlValue) isEmpty() bool {
 
 // readYAMLFile reads a configuration file. Only etcd's format allows repeated keys, and has etcdValues.
 func readYAMLFile(path string, etcdFormat bool) (*yamlFile, error) {
-	content, err := readConfigFile(path)
+	content, err := textfile.ReadFile(path, maxConfigBytes)
 	if err != nil {
-		return nil, err
+		return nil, errors.Unwrap(err) // the caller's message already includes the path
 	}
 	top, err := decodeSingleDocument(content)
 	switch {
@@ -147,22 +148,6 @@ func (f *yamlFile) line(path ...string) int {
 		mapping, line = pair[1], pair[0].Line
 	}
 	return line
-}
-
-func readConfigFile(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, errors.Unwrap(err) // the caller's message already includes the path
-	}
-	defer file.Close()
-	content, err := io.ReadAll(io.LimitReader(file, maxConfigBytes+1))
-	if err != nil {
-		return nil, fmt.Errorf("read: %w", err)
-	}
-	if len(content) > maxConfigBytes {
-		return nil, fmt.Errorf("file exceeds %d bytes", maxConfigBytes)
-	}
-	return content, nil
 }
 
 // decodeSingleDocument returns the root of the only non-empty YAML document in content, or nil if there is none.

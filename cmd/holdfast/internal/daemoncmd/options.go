@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
 	"holdfast/internal/client"
+	"holdfast/internal/textfile"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
@@ -341,7 +341,7 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 	if path == "" {
 		return nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, textfile.MaxSecretBytes)
 	if err != nil {
 		p.fail(flag, err.Error(), "specify a readable file")
 		return nil

@@ -86,7 +86,8 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	if path == "" {
 		return ""
 	}
-	line, err := cmdline.ReadFirstLine(path)
+	file, err := cmdline.ReadPasswordFile(path)
+	line := file.Line
 	joins := o.Join != nil || o.RetryJoin != nil
 	switch {
 	case o.Mode != node.ModeServer || !joins:
@@ -95,13 +96,14 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	case err != nil && node.HasMember(o.DataDir): // the node has already joined
 		return ""
 	case err != nil:
-		p.fail(flag, err.Error(), "specify a readable file")
-	case line == "":
+		p.fail(flag, err.Error(), "specify a readable file with the credential on its first line")
+	case strings.TrimSpace(line) == "":
 		p.fail(flag, "the first line of the file is empty", "put USER:PASSWORD or a token on that line")
 	case strings.Contains(line, ":"):
+		p.warnInvisible(flag, line)
 		return "Basic " + base64.StdEncoding.EncodeToString([]byte(line))
 	}
-	return "Bearer " + line
+	return "Bearer " + strings.TrimSpace(line)
 }
 
 // initialRootPassword returns the password in --initial-root-password-file. A member needs the file too, because it may have
@@ -112,18 +114,30 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 	if path == "" {
 		return ""
 	}
-	password, err := cmdline.ReadFirstLine(path)
+	file, err := cmdline.ReadPasswordFile(path)
+	password := file.Line
 	switch {
 	case o.Mode == node.ModeClient:
 		p.fail(flag, "a client agent neither creates a cluster nor needs a password to join one", "use the flag only on members")
 	case err != nil:
-		p.fail(flag, err.Error(), "specify a readable file")
+		p.fail(flag, err.Error(), "specify a readable file with the password on its first line")
 	case password == "":
 		p.fail(flag, "the first line of the file is empty", "put the password on that line")
 	case len(password) > auth.MaxPasswordBytes:
 		p.fail(flag, fmt.Sprintf("the password is longer than %d bytes", auth.MaxPasswordBytes), "choose a shorter password")
 	}
+	if file.IsMarked && node.HasMember(o.DataDir) {
+		p.warn("--%s: %s", flag, cmdline.MarkAdvice)
+	}
+	p.warnInvisible(flag, password)
 	return password
+}
+
+// warnInvisible warns if the password in a flag's file differs from what an operator would type.
+func (p *optionParser) warnInvisible(flag, password string) {
+	if invisible := cmdline.InvisibleCharacters(password); invisible != "" {
+		p.warn("--%s: %s", flag, invisible)
+	}
 }
 
 func (p *optionParser) bootstrapExpect() int {

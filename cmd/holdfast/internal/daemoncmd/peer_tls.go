@@ -3,12 +3,12 @@ package daemoncmd
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/logs"
+	"holdfast/internal/textfile"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -224,9 +224,9 @@ func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
 	return network, nil
 }
 
-// sameContents reports whether two files are readable and equal.
+// sameContents reports whether two files are readable and have the same text.
 func sameContents(a, b string) bool {
-	first, firstErr := os.ReadFile(a)
-	second, secondErr := os.ReadFile(b)
+	first, firstErr := textfile.ReadFile(a, certs.MaxFileBytes)
+	second, secondErr := textfile.ReadFile(b, certs.MaxFileBytes)
 	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
 }
