@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
 )
 
@@ -44,6 +45,9 @@ func (*parsedValue[T]) ToString(value T) string { return FormatValue(value) }
 // Set implements cli.Value.
 func (v *parsedValue[T]) Set(text string) (err error) {
 	*v.value, err = v.parse(strings.TrimSpace(text), *v.value)
+	if errors.Is(err, ErrAmbiguous) {
+		return fmt.Errorf("%w; %s", err, AmbiguousAdvice)
+	}
 	return err
 }
 
@@ -78,10 +82,38 @@ func ParseBool(text string, _ bool) (bool, error) {
 	return false, errors.New("not a boolean: use true or false")
 }
 
+// ErrAmbiguous indicates a number whose value depends on the writer's language. The error that wraps it names the cause.
+var ErrAmbiguous = errors.New("the number is ambiguous")
+
+// AmbiguousAdvice is the suggestion to append to [ErrAmbiguous].
+const AmbiguousAdvice = "write fractions with a period, as in 1.5, and large numbers without separators, as in 1500"
+
+var (
+	numberWithComma = regexp.MustCompile(`^([-+.\d][\w.]*)?,`)
+	// periodGroups matches 1.500 and 1.000.000, with or without a unit, but neither 0.500 nor 1.048e+06.
+	periodGroups = regexp.MustCompile(`^\+?[1-9]\d{0,2}(\.\d{3})+\s*[A-Za-z]*$`)
+)
+
+// CheckSeparators returns an error that wraps [ErrAmbiguous] if text is a number, with or without a unit, that has a comma, or
+// a period that could separate thousands.
+func CheckSeparators(text string) error {
+	const format = "%w, because %s can be a decimal mark or a thousands separator"
+	switch {
+	case numberWithComma.MatchString(text):
+		return fmt.Errorf(format, ErrAmbiguous, "a comma")
+	case periodGroups.MatchString(text):
+		return fmt.Errorf(format, ErrAmbiguous, "a period before three digits")
+	}
+	return nil
+}
+
 // ParseNumber parses a decimal number. It also accepts 1e+06, which is how Helm prints large numbers.
 func ParseNumber(text string, _ uint64) (uint64, error) {
 	if n, err := strconv.ParseUint(text, 10, 64); err == nil {
 		return n, nil
+	}
+	if err := CheckSeparators(text); err != nil {
+		return 0, err
 	}
 
 	const maxExactInteger = 1 << 53 // a float64 rounds larger integers
@@ -97,6 +129,18 @@ func ParseNumber(text string, _ uint64) (uint64, error) {
 	return uint64(f), nil
 }
 
+// ParseSize parses a size such as 1048576, 512MiB or 1.5GB.
+func ParseSize(text string) (uint64, error) {
+	text = strings.TrimSpace(text)
+	if err := CheckSeparators(text); err != nil { // humanize.ParseBytes drops commas
+		return 0, err
+	}
+	if _, err := strconv.ParseFloat(text, 64); err == nil { // it also rounds a number of bytes down
+		return ParseNumber(text, 0)
+	}
+	return humanize.ParseBytes(text)
+}
+
 var leadingDays = regexp.MustCompile(`^([\d.]+)d(\d.*)?$`)
 
 // ParseDuration parses a duration such as 90s, 1h30m or 7d. A bare number is a multiple of unit, or an error if unit is
@@ -105,6 +149,12 @@ func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
 	text = strings.TrimSpace(text)
 	if strings.HasPrefix(text, "-") {
 		return 0, errors.New("must not be negative")
+	}
+	if d, err := time.ParseDuration(text); err == nil { // programs print 1.234s, and etcd accepts it
+		return d, nil
+	}
+	if err := CheckSeparators(text); err != nil {
+		return 0, err
 	}
 
 	// time.ParseDuration supports neither days nor bare numbers, so split the text into a count of units and a rest.

@@ -91,6 +91,9 @@ func parseMoment(text string, now time.Time) (string, error) {
 	if !hasDate {
 		var ok bool
 		if reading, ok = parseReading(now.Format(time.DateOnly) + " " + text); !ok {
+			if err := cmdline.CheckSeparators(text); err != nil {
+				return "", fmt.Errorf("is invalid: %w; %s", err, cmdline.AmbiguousAdvice)
+			}
 			return "", errNotMoment
 		}
 		_, offset := now.Zone()

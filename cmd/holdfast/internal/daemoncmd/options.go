@@ -204,6 +204,14 @@ func (p *optionParser) fail(flag, cause, advice string) {
 	}
 }
 
+// failNumber is like fail, but names the ambiguity if that is why parsing failed with err.
+func (p *optionParser) failNumber(flag string, err error, cause, advice string) {
+	if errors.Is(err, cmdline.ErrAmbiguous) {
+		cause, advice = err.Error(), cmdline.AmbiguousAdvice
+	}
+	p.fail(flag, cause, advice)
+}
+
 // warn records a warning.
 func (p *optionParser) warn(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
@@ -325,7 +333,7 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	d, err := cmdline.ParseDuration(text, 0)
 	switch {
 	case err != nil:
-		p.fail(flag, "invalid duration", "use a value such as 72h or 30m")
+		p.failNumber(flag, err, "invalid duration", "use a value such as 72h or 30m")
 	case d < minDeadServerAfter:
 		p.fail(flag,
 			fmt.Sprintf("must be at least %v to avoid removing members that are restarting", minDeadServerAfter),
@@ -363,7 +371,7 @@ func (p *optionParser) maxClockOffset() time.Duration {
 	const flag = "max-clock-offset"
 	d, err := cmdline.ParseDuration(p.required(flag), time.Second)
 	if err != nil || d <= 0 {
-		p.fail(flag, "must be a positive duration", "use a value such as 10s")
+		p.failNumber(flag, err, "must be a positive duration", "use a value such as 10s")
 	}
 	return d
 }
@@ -423,7 +431,7 @@ func (p *optionParser) retention() kernel.Retention {
 	}
 	duration, err := cmdline.ParseDuration(amount, time.Hour)
 	if err != nil || duration < 0 {
-		p.fail(retentionFlag, "must be a duration or a number of hours", "use a value such as 30m or 24")
+		p.failNumber(retentionFlag, err, "must be a duration or a number of hours", "use a value such as 30m or 24")
 	}
 	return kernel.Retention{Time: min(clustertime.Time(duration), clustertime.Max)}
 }
@@ -440,7 +448,7 @@ func (p *optionParser) retainedRevisions(amount string) int64 {
 		}
 	}
 	if err != nil || revisions < 0 {
-		p.fail(retentionFlag, "must be a number of revisions in revision mode", "use a value such as 10000")
+		p.failNumber(retentionFlag, cmdline.CheckSeparators(amount), "must be a number of revisions in revision mode", "use a value such as 10000")
 	}
 	return revisions
 }

@@ -126,10 +126,10 @@ func (p *optionParser) requestBytes() int {
 	if text == "" {
 		return 0
 	}
-	bytes, err := parseSize(text)
+	bytes, err := cmdline.ParseSize(text)
 	switch {
 	case err != nil:
-		p.fail(flag, "invalid size", "use a value such as 8MiB, or a number of bytes")
+		p.failNumber(flag, err, "invalid size", "use a value such as 8MiB, or a number of bytes")
 	case bytes > mvcc.MaxRequestBytes:
 		p.warnLowered(flag, humanize.IBytes(mvcc.MaxRequestBytes))
 		return mvcc.MaxRequestBytes

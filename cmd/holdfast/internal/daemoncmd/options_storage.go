@@ -1,11 +1,11 @@
 package daemoncmd
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
@@ -20,18 +20,12 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// parseSize parses a size such as 1048576, 512MiB or 4GB.
-func parseSize(text string) (uint64, error) {
-	bytes, err := cmdline.ParseNumber(text, 0)
-	if err != nil {
-		return humanize.ParseBytes(strings.TrimSpace(text))
-	}
-	return bytes, nil
-}
-
 // ParseQuota parses a size such as 1048576, 512MiB or 4GB, and checks that it is a valid quota or 0.
 func ParseQuota(text string) (int64, error) {
-	bytes, err := parseSize(text)
+	bytes, err := cmdline.ParseSize(text)
+	if errors.Is(err, cmdline.ErrAmbiguous) {
+		return 0, err
+	}
 	if err != nil || bytes > 0 && bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
 		return 0, fmt.Errorf("must be a size between %s and %s, or 0 for the default",
 			humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
@@ -40,7 +34,7 @@ func ParseQuota(text string) (int64, error) {
 }
 
 // QuotaAdvice is the suggestion to append to an error from [ParseQuota].
-const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
+const QuotaAdvice = "use a value such as 2GiB or 1.5GiB, or a number of bytes"
 
 // quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and a negative number the
 // maximum.
@@ -52,7 +46,7 @@ func (p *optionParser) quota() int64 {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n < 0 {
 		return kernel.MaxQuotaBytes
 	}
-	if bytes, err := parseSize(text); err == nil && bytes > kernel.MaxQuotaBytes {
+	if bytes, err := cmdline.ParseSize(text); err == nil && bytes > kernel.MaxQuotaBytes {
 		p.warnLowered(kernel.SettingQuota, humanize.IBytes(kernel.MaxQuotaBytes))
 		return kernel.MaxQuotaBytes
 	}
@@ -93,7 +87,7 @@ func (p *optionParser) logInterval() time.Duration {
 	const flag = "snapshot-log-interval"
 	d, err := cmdline.ParseDuration(p.cmd.String(flag), 0)
 	if err != nil || d != 0 && d < schedule.MinInterval {
-		p.fail(flag, fmt.Sprintf("must be a duration of at least %v", schedule.MinInterval), "use a value such as 10s, or 0 to save only snapshots")
+		p.failNumber(flag, err, fmt.Sprintf("must be a duration of at least %v", schedule.MinInterval), "use a value such as 10s, or 0 to save only snapshots")
 	}
 	return d
 }

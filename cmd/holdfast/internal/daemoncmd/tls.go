@@ -131,7 +131,7 @@ func (p *optionParser) checkClientTLS(o *Options, usesTLS bool) {
 func (p *optionParser) duration(flag string, minimum time.Duration) time.Duration {
 	d, err := cmdline.ParseDuration(p.cmd.String(flag), 0)
 	if err != nil || d < minimum {
-		p.fail(flag, fmt.Sprintf("must be a duration of at least %v", minimum), "use a value such as 72h or 30m")
+		p.failNumber(flag, err, fmt.Sprintf("must be a duration of at least %v", minimum), "use a value such as 72h or 30m")
 	}
 	return d
 }
