@@ -37,9 +37,10 @@ type Config struct {
 	LoginTimeout time.Duration
 	// BcryptCost is the cost of the password hashes that this node creates; see [auth.NewChecker]. Zero selects the default.
 	BcryptCost int
-	// InitialRootPassword, if not empty, is root's password in a new cluster, of at most [auth.MaxPasswordBytes]. If all initial
-	// members have it, authentication is enabled before any of them serves a client. It never changes an existing or restored
-	// cluster. It is also the default of Config.JoinCredential, but only on encrypted peer connections.
+	// InitialRootPassword, if not empty, is root's password in a new cluster. If all initial members have it, authentication is
+	// enabled before any of them serves a client. It never changes an existing or restored cluster. It is also the default of
+	// Config.JoinCredential, but only on encrypted peer connections. A cluster from etcd may need more than
+	// [auth.MaxPasswordBytes] for that, but a new cluster checks only that many.
 	InitialRootPassword string
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int

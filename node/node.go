@@ -124,7 +124,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		cfg.CheckNoBackup = schedule.CheckNoBackup
 	}
 	if password := n.cfg.InitialRootPassword; password != "" {
-		if cfg.InitialRootHash, err = n.passwords.Hash(password, fair.Client{}); err != nil {
+		if cfg.InitialRootHash, err = n.passwords.HashTruncated(password, fair.Client{}); err != nil {
 			return fmt.Errorf("initial root password: %w", err)
 		}
 		if cfg.JoinCredential.Authorization == "" { // the operator did not ask to send the password, so never expose it

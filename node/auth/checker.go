@@ -95,6 +95,16 @@ func (c *Checker) Hash(password string, client fair.Client) (string, error) {
 	return hashPassword(password, c.cost)
 }
 
+// HashTruncated is like Hash, but accepts a password of more than [MaxPasswordBytes], as older versions of etcd do. The hash of
+// such a password matches any password with the same first MaxPasswordBytes.
+func (c *Checker) HashTruncated(password string, client fair.Client) (string, error) {
+	hash, err := c.Hash(password[:min(len(password), MaxPasswordBytes)], client)
+	if err != nil || len(password) <= MaxPasswordBytes {
+		return hash, err
+	}
+	return etcdHashVersion + hash[len(hashVersion):], nil
+}
+
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
 func (c *Checker) Identify(a *access.Access, authorization []byte, client fair.Client) (Identity, error) {
 	if len(authorization) == 0 {

@@ -27,8 +27,8 @@ const (
 	MaxBcryptCost = 14
 )
 
-// hashVersion begins the hashes that Holdfast creates. etcd writes "$2a$", and verifies both versions in the same way.
-const hashVersion = "$2b$"
+// hashVersion begins the hashes that Holdfast creates. etcd writes etcdHashVersion, and verifies both versions in the same way.
+const hashVersion, etcdHashVersion = "$2b$", "$2a$"
 
 // hashPassword returns the hash of a password with a new salt.
 func hashPassword(password string, cost int) (string, error) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 )
@@ -116,6 +117,7 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 	}
 	file, err := cmdline.ReadPasswordFile(path)
 	password := file.Line
+	createsCluster := !o.hasMember() && o.Join == nil && o.RetryJoin == nil && o.InitialClusterState != stateExisting
 	switch {
 	case o.Mode == node.ModeClient:
 		p.fail(flag, "a client agent neither creates a cluster nor needs a password to join one", "use the flag only on members")
@@ -123,8 +125,10 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 		p.fail(flag, err.Error(), "specify a readable file with the password on its first line")
 	case password == "":
 		p.fail(flag, "the first line of the file is empty", "put the password on that line")
-	case len(password) > auth.MaxPasswordBytes:
+	case len(password) > auth.MaxPasswordBytes && (createsCluster || len(access.RootName+password) > auth.MaxBytes):
 		p.fail(flag, fmt.Sprintf("the password is longer than %d bytes", auth.MaxPasswordBytes), "choose a shorter password")
+	case len(password) > auth.MaxPasswordBytes: // root may have this password from etcd
+		p.warn("--%s: as in older releases of etcd, only the first %d bytes of the password are checked; give root a shorter one", flag, auth.MaxPasswordBytes)
 	}
 	if file.IsMarked && node.HasMember(o.DataDir) {
 		p.warn("--%s: %s", flag, cmdline.MarkAdvice)
