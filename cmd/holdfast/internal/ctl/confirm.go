@@ -10,8 +10,8 @@ import (
 
 	"holdfast/cmd/internal/program"
 
-	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v3"
+	"golang.org/x/term"
 )
 
 // isTerminal reports whether a reader or writer is a terminal.
@@ -20,7 +20,7 @@ func isTerminal(stream any) bool {
 		stream = unescaped(w)
 	}
 	file, isFile := stream.(*os.File)
-	return isFile && isatty.IsTerminal(file.Fd())
+	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
 // isInteractive reports whether standard input is a terminal.

@@ -10,8 +10,7 @@ import (
 
 	"holdfast/internal/textfile"
 
-	yamlv2 "go.yaml.in/yaml/v2"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 const maxConfigBytes = 1 << 20
@@ -39,7 +38,7 @@ type yamlValue struct {
 	keys    map[string]*yamlValue
 }
 
-// UnmarshalYAML is called by both versions of the YAML library.
+// UnmarshalYAML implements the form of the library's hook that shares its checks for cyclic and excessive aliases.
 func (v *yamlValue) UnmarshalYAML(unmarshal func(any) error) error {
 	var decoded any
 	if err := unmarshal(&decoded); err != nil {
@@ -93,12 +92,47 @@ func readYAMLFile(path string, etcdFormat bool) (*yamlFile, error) {
 	}
 	file := &yamlFile{top: top}
 	if etcdFormat {
-		if err := yamlv2.Unmarshal(content, &file.etcdValues); err != nil {
+		if file.etcdValues, err = decodeLikeEtcd(content); err != nil {
 			return nil, err
 		}
 		file.dropRepeatedKeys(top)
 	}
-	return file, top.Decode(&file.values)
+	return file, top.Load(&file.values, yaml.WithV3Defaults())
+}
+
+// decodeLikeEtcd returns the top-level keys of the first document, which must exist.
+func decodeLikeEtcd(content []byte) (values map[string]*yamlValue, err error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(content, &document); err != nil {
+		return nil, err
+	}
+	preferLaterKeys(&document)
+	err = document.Load(&values, yaml.WithV3Defaults())
+	return values, err
+}
+
+// preferLaterKeys rewrites each mapping at or below n so that the last entry wins, whether it is a key or a merge. The entries
+// become one merge of a list in reverse order, because the standard prefers the first item of such a list.
+func preferLaterKeys(n *yaml.Node) {
+	for _, child := range n.Content {
+		preferLaterKeys(child)
+	}
+	if n.Kind != yaml.MappingNode {
+		return
+	}
+	const mergeTag = "!!merge"
+	sources := &yaml.Node{Kind: yaml.SequenceNode}
+	for _, pair := range slices.Backward(slices.Collect(slices.Chunk(n.Content, 2))) {
+		switch key, value := pair[0], pair[1]; {
+		case key.Tag != mergeTag:
+			sources.Content = append(sources.Content, &yaml.Node{Kind: yaml.MappingNode, Content: pair})
+		case value.Kind == yaml.SequenceNode:
+			sources.Content = append(sources.Content, value.Content...)
+		default:
+			sources.Content = append(sources.Content, value)
+		}
+	}
+	n.Content = []*yaml.Node{{Kind: yaml.ScalarNode, Tag: mergeTag, Value: mergeKey}, sources}
 }
 
 // dropRepeatedKeys keeps only the last occurrence of a key in each mapping at or below n.
