@@ -458,7 +458,15 @@ func readFile(name string) ([]byte, error) {
 	if errors.Is(err, textfile.ErrTooLarge) {
 		return nil, fmt.Errorf("%s: %w; specify a PEM file", name, errors.Unwrap(err))
 	}
-	return content, explainFileError(name, err)
+	if err != nil {
+		return nil, explainFileError(name, err)
+	}
+	if !isText(content) { // DER
+		return content, nil
+	}
+	// pem.Decode finds a block only after a line feed. RFC 7468 also allows a lone carriage return, and a bundle keeps the
+	// byte order marks of the files that were concatenated.
+	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(content))), nil
 }
 
 // explainFileError rewrites a file system error as "name: cause; fix", like the other errors of this package.

@@ -69,10 +69,15 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 		if err != nil {
 			return "", commandError("password", "--"+flag, err, "specify a readable file with the password on its first line")
 		}
-		if file.IsMarked {
-			cmd.Root().Metadata[passwordAdviceKey] = "--" + flag + ": " + cmdline.MarkAdvice
-		} else if invisible := cmdline.InvisibleCharacters(file.Line); invisible != "" {
-			cmd.Root().Metadata[passwordAdviceKey] = "--" + flag + ": " + invisible
+		advice := cmdline.InvisibleCharacters(file.Line)
+		switch {
+		case file.Line == "":
+			advice = "the first line of the file is empty"
+		case file.IsMarked && advice == "":
+			advice = cmdline.MarkAdvice
+		}
+		if advice != "" {
+			cmd.Root().Metadata[passwordAdviceKey] = "--" + flag + ": " + advice
 		}
 		return file.Line, nil
 	}

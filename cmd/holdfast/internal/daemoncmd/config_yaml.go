@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"holdfast/internal/textfile"
 
@@ -195,7 +196,7 @@ func decodeSingleDocument(content []byte) (*yaml.Node, error) {
 			return root, nil
 		}
 		if err != nil {
-			return nil, err
+			return nil, explainWhiteSpace(content, err)
 		}
 
 		if next.Content[0].Kind == yaml.ScalarNode && next.Content[0].Tag == "!!null" {
@@ -206,4 +207,18 @@ func decodeSingleDocument(content []byte) (*yaml.Node, error) {
 		}
 		root = next.Content[0]
 	}
+}
+
+// explainWhiteSpace adds a likely cause that an editor does not show to a syntax error.
+func explainWhiteSpace(content []byte, err error) error {
+	for i, line := range strings.Split(string(content), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		switch {
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Errorf("%w (line %d contains a no-break space)", err, i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Errorf("%w (line %d is indented with a tab instead of spaces)", err, i+1)
+		}
+	}
+	return err
 }
