@@ -163,7 +163,7 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	if advice := snapshotAdvice(line.Command); advice != "" && failure.Code == program.ExitUsage {
 		failure.Text += "; " + advice
 	}
-	if advice, ok := app.Metadata[passwordAdviceKey].(string); ok && failure.Code == exitDenied {
+	if advice, ok := app.Metadata[passwordAdviceKey].(string); ok && exitCode(failure) == exitDenied {
 		failure.Text += "; " + advice
 	}
 	if line.ForAgent {
