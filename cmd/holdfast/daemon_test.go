@@ -14,6 +14,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
 )
 
 // TestCommandScriptsPassAgainstRealDaemon runs the scripts that start the daemon. Some need curl or etcdctl.
@@ -63,7 +65,7 @@ func runWithPorts(t *testing.T, dir string, variables ...string) {
 			}
 			return nil
 		},
-		Cmds: script.Cmds{"certificate": certificateCommand, "partialrequest": partialRequestCommand},
+		Cmds: script.Cmds{"certificate": certificateCommand, "partialrequest": partialRequestCommand, "resave": resaveCommand},
 	}))
 }
 
@@ -72,6 +74,25 @@ func freeURL(t *testing.T) string {
 	url, err := process.FreeURL()
 	require.NoError(t, err)
 	return url
+}
+
+// resaveCommand is "resave FILE...". It saves each file as programs on Windows do, with CRLF and a byte order mark: FILE.bom in
+// UTF-8, and FILE.le and FILE.be in UTF-16.
+func resaveCommand(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: resave FILE...")
+	}
+	for suffix, form := range map[string]encoding.Encoding{
+		".bom": unicode.UTF8BOM,
+		".le":  unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
+		".be":  unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
+	} {
+		for _, name := range args {
+			saved, err := form.NewEncoder().String(strings.ReplaceAll(ts.ReadFile(name), "\n", "\r\n"))
+			ts.Check(err)
+			ts.Check(os.WriteFile(ts.MkAbs(name+suffix), []byte(saved), 0o600))
+		}
+	}
 }
 
 // partialRequestCommand is "partialrequest URL". It sends only the beginning of a request. The server has

@@ -96,6 +96,18 @@ func TestPasswordThatEtcdTruncatedKeepsWorking(t *testing.T) {
 	}
 }
 
+func TestHashTruncatedTruncatesOnlyLongPasswords(t *testing.T) {
+	c := NewChecker(MinBcryptCost)
+	longest := strings.Repeat("p", MaxPasswordBytes)
+	for password, acceptsLonger := range map[string]bool{"short": false, longest: false, longest + "x": true} {
+		hash, err := c.HashTruncated(password, client)
+		require.NoError(t, err)
+		assert.True(t, matches(hash, password))
+		assert.False(t, matches(hash, "q"+password[1:]))
+		assert.Equal(t, acceptsLonger, matches(hash, password+"y"))
+	}
+}
+
 func TestCostAppliesOnlyToNewHashes(t *testing.T) {
 	for configured, want := range map[int]int{0: 10, 3: 10, 4: 4, 14: 14, 31: 14} {
 		assert.Equal(t, want, NewChecker(configured).cost)
