@@ -15,6 +15,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/internal/diskspace"
 	"holdfast/kernel"
 	"holdfast/node/backup/archive"
 
@@ -70,9 +71,8 @@ const maxUnusedBytes = 256 << 20
 // thousandfold, so it also leaves half of the free space, which the conversion needs in any case.
 func copyDatabase(content io.Reader, declared uint64) (*os.File, error) {
 	available := uint64(math.MaxInt64)
-	var stat unix.Statfs_t
-	if unix.Statfs(os.TempDir(), &stat) == nil && stat.Blocks > 0 {
-		available = uint64(stat.Bavail) * uint64(stat.Bsize) / 2
+	if space, err := diskspace.Read(os.TempDir()); err == nil && space.Size > 0 {
+		available = space.Free / 2
 	}
 	errNoSpace := errors.New("the database needs more than half of the free space; set TMPDIR to a larger file system")
 	if declared > available {

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/internal/diskspace"
 	"holdfast/node/bootstrap"
 
-	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/host"
 )
 
@@ -45,12 +45,12 @@ func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
 	if memory := limits.ReadMemory(); memory != math.MaxUint64 {
 		info.TotalMemory = memory
 	}
-	if usage, err := disk.Usage(persistent); err == nil {
-		info.PersistentSize = float64(usage.Total)
-		info.PersistentFree = usage.Free
+	if space, err := diskspace.Read(persistent); err == nil {
+		info.PersistentSize = float64(space.Size)
+		info.PersistentFree = space.Free
 	}
-	if usage, err := disk.Usage(ephemeral); err == nil {
-		info.EphemeralSize = float64(usage.Total)
+	if space, err := diskspace.Read(ephemeral); err == nil {
+		info.EphemeralSize = float64(space.Size)
 	}
 	return info
 }

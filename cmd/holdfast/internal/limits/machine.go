@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"runtime/debug"
 
+	"holdfast/internal/diskspace"
 	"holdfast/node"
 
-	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/mem"
 )
 
@@ -45,9 +45,9 @@ func ReadMemory() uint64 {
 // a limit would then depend on the moment at which the member started.
 func diskSize(dir string) uint64 {
 	for {
-		usage, err := disk.Usage(dir)
-		if err == nil && usage.Total > 0 {
-			return usage.Total
+		space, err := diskspace.Read(dir)
+		if err == nil && space.Size > 0 {
+			return space.Size
 		}
 		parent := filepath.Dir(dir)
 		if !os.IsNotExist(err) || parent == dir {
