@@ -37,6 +37,11 @@ func TestSystemdUnitHasValidFlags(t *testing.T) {
 	assert.Equal(t, "/var/lib/"+matchIn(t, "deploy/holdfast.service", `^StateDirectory=(.*)`), options.DataDir)
 }
 
+// On Linux, package net lists the interfaces and their addresses through a netlink socket.
+func TestSystemdUnitAllowsListingAddresses(t *testing.T) {
+	assert.Contains(t, strings.Fields(matchIn(t, "deploy/holdfast.service", `^RestrictAddressFamilies=(.*)`)), "AF_NETLINK")
+}
+
 func TestDockerfileHasValidCommands(t *testing.T) {
 	var args []string
 	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)\n\z`)), &args))
