@@ -194,8 +194,12 @@ groups:
 
       # Nodes
 
+      # For short-lived certificates, a lower --cert-expiry-warning shortens the periods of both rules.
       - alert: HoldfastCertificateExpiring
-        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 28 * 86400
+        expr: |
+          holdfast_certificate_expiry_timestamp_seconds - time() < 28 * 86400
+          unless holdfast_certificate_expiry_timestamp_seconds - time()
+            >= ignoring (file) group_left () holdfast_certificate_expiry_warning_seconds
         for: 5m
         labels:
           severity: warning
@@ -204,7 +208,10 @@ groups:
           runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
 
       - alert: HoldfastCertificateExpiring
-        expr: holdfast_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        expr: |
+          holdfast_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+          unless holdfast_certificate_expiry_timestamp_seconds - time()
+            >= ignoring (file) group_left () holdfast_certificate_expiry_warning_seconds / 4
         for: 5m
         labels:
           severity: critical

@@ -302,6 +302,7 @@ tests:
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="a.crt"}', values: 173100x9 31536000x5}
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="b.crt"}', values: 1728300x9 31536000x5}
       - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="c.crt"}', values: 2592300x15}
+      - {series: 'holdfast_certificate_expiry_warning_seconds{job="holdfast", instance="n1"}', values: 2419200x15}
     alert_rule_test:
       - eval_time: 5m
         alertname: HoldfastCertificateExpiring
@@ -319,6 +320,30 @@ tests:
               summary: b.crt on n1 expires in 20d 0h 0m 0s.
               runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
       - {eval_time: 10m, alertname: HoldfastCertificateExpiring}
+
+  - name: short-lived certificates expire in 1, 4 and 20 hours, with --cert-expiry-warning 6h
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="a.crt"}', values: 3900x15}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="b.crt"}', values: 14700x15}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="n1", file="c.crt"}', values: 72300x15}
+      - {series: 'holdfast_certificate_expiry_warning_seconds{job="holdfast", instance="n1"}', values: 21600x15}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, file: a.crt}
+            exp_annotations:
+              summary: a.crt on n1 expires in 1h 0m 0s.
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
+          - exp_labels: {severity: critical, job: holdfast, instance: n1, file: a.crt}
+            exp_annotations:
+              summary: a.crt on n1 has expired or expires within 3 days.
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
+          - exp_labels: {severity: warning, job: holdfast, instance: n1, file: b.crt}
+            exp_annotations:
+              summary: b.crt on n1 expires in 4h 0m 0s.
+              runbook: docs/guides/troubleshooting.md#holdfastcertificateexpiring
 
   - name: one of two disks is slow
     interval: 1m

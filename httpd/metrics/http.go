@@ -42,6 +42,12 @@ var infoFamilies = []family{
 			}
 		},
 	},
+	{
+		name:    "holdfast_certificate_expiry_warning_seconds",
+		help:    "Time before the expiry of a certificate at which this node starts to warn.",
+		kind:    prometheus.GaugeValue,
+		collect: func(s *scrape, emit emit) { emit(s.sources.ExpiryWarning.Seconds()) },
+	},
 }
 
 var memberInfoFamilies = []family{

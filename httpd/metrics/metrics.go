@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -19,10 +20,12 @@ import (
 	"holdfast/transport/certs"
 )
 
-// Sources supplies data that is not available from the node or the server. Any field may be nil.
+// Sources supplies data that is not available from the node or the server. Any field may be zero.
 type Sources struct {
 	// Certificates returns the expiry of each TLS file in use.
 	Certificates func() []certs.Expiry
+	// ExpiryWarning is how long before a certificate expires the node starts to warn.
+	ExpiryWarning time.Duration
 }
 
 // Handler returns the /metrics handler for a node and its server, for use in ops.Config. Member metrics appear once the

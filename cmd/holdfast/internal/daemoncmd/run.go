@@ -125,7 +125,8 @@ func run(ctx context.Context, o Options, stderr io.Writer) error {
 		return server.Shed(excess, collect)
 	})
 	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
-	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
+	sources := metrics.Sources{Certificates: files.expiries, ExpiryWarning: files.warning}
+	if opsConfig.Metrics, err = metrics.Handler(n, server, sources); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	if o.Pprof {
