@@ -24,7 +24,7 @@ func (r *ReplaceAccess) fields(c *codec) {
 	revision := r.Access.Revision
 	encoded := string(r.Access.Append(nil))
 	number(c, &revision)
-	c.text("value", &encoded, access.MaxBytes)
+	c.text("users, roles and tokens: the total size", &encoded, access.MaxBytes)
 
 	// Decode in both directions, so that a command that the members would reject is never encoded.
 	decoded, err := access.Decode(encoded)

@@ -43,9 +43,9 @@ func (l *SetLabel) apply(s *State) Result { return Result{Err: s.cluster.setLabe
 
 func (l *SetLabel) fields(c *codec) {
 	c.fixed(&l.Member)
-	c.text("name", &l.Name, MaxNameBytes)
+	c.text("label name", &l.Name, MaxNameBytes)
 	c.require(l.Name != "", "label name is empty")
-	c.text("value", &l.Value, MaxNameBytes)
+	c.text("label value", &l.Value, MaxNameBytes)
 }
 
 // setLabel sets a label of a member, or of the cluster if label.Member is 0. An empty value removes the label. The list

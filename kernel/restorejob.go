@@ -82,7 +82,7 @@ func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit i
 	number(c, revision)
 	c.flags(&step.Anywhere, &step.Ended, &step.AnyRevision)
 	c.fixed(&step.Member)
-	c.text("value", &step.Text, textLimit)
+	c.text("restore progress", &step.Text, textLimit)
 }
 
 // apply continues the current job if the command has its ID, and otherwise starts a new job.

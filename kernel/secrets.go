@@ -33,7 +33,7 @@ func ValidSecretName(name string) bool {
 }
 
 func (c *codec) secretName(name *string) {
-	c.text("name", name, MaxNameBytes)
+	c.text("secret name", name, MaxNameBytes)
 	c.require(ValidSecretName(*name), `secret name (use only letters, digits, ".", "_" and "-")`)
 }
 
@@ -49,7 +49,7 @@ func (*SetSecret) opcode() opcode { return opSetSecret }
 func (w *SetSecret) fields(c *codec) {
 	number(c, &w.AccessRevision)
 	c.secretName(&w.Name)
-	c.text("value", &w.Sealed, MaxSecretBytes)
+	c.text("encrypted secret", &w.Sealed, MaxSecretBytes)
 	c.require(w.Sealed != "", "secret value")
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"holdfast/kernel"
@@ -21,6 +22,9 @@ func (m *Member) CurrentAccess() (*access.Access, error) {
 	}
 	return nil, ErrNotCaughtUp
 }
+
+// AccessLimitAdvice ends the error of a change that would exceed [access.MaxBytes].
+const AccessLimitAdvice = "nothing was changed; remove unused users, roles, permissions or tokens"
 
 // ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must
 // have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
@@ -59,6 +63,8 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		}
 		result, err := m.replica.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(after))
 		switch {
+		case errors.Is(err, kernel.ErrLimit):
+			return nil, nil, fmt.Errorf("%w; %s", err, AccessLimitAdvice)
 		case err != nil:
 			return nil, nil, err
 		case result.Err == nil:

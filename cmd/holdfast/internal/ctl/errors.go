@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/node"
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -70,6 +71,9 @@ func requestError(what string, c *client.Client, err error) error {
 
 // includesAdvice reports whether the server's message already says what to try.
 func includesAdvice(rejection *client.StoreError) bool {
+	if strings.HasSuffix(rejection.Message, node.AccessLimitAdvice) { // these APIs have no error codes
+		return true
+	}
 	return rejection.Code == 0 && (rejection.Status == http.StatusInsufficientStorage || rejection.Status == http.StatusFailedDependency)
 }
 
