@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"holdfast/internal/render"
 )
 
 // DefaultMaxClockOffset is the default of Config.MaxClockOffset.
@@ -59,8 +61,8 @@ func (b *Bootstrap) checkAddr(addr string) error {
 	}
 	requestedHost := strings.Trim(addr, "[]") // JoinHostPort adds the brackets of an IPv6 address again
 	return FieldProblem("node.identity.addr",
-		"%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
-		addr, host, net.JoinHostPort(requestedHost, port))
+		"%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls %s",
+		addr, host, render.ShellWord("http://"+net.JoinHostPort(requestedHost, port)))
 }
 
 // checkJoin checks that this node can join the cluster, and returns the address of the member that responded.
@@ -100,14 +102,14 @@ func (b *Bootstrap) checkSettings(info *clusterInfo) error {
 	if bothHaveSocketDir && b.SocketDir != info.SocketDir {
 		return NewProblem(SocketMismatch, map[string]any{"here": b.SocketDir, "cluster": info.SocketDir},
 			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s",
-			b.SocketDir, info.SocketDir, info.SocketDir)
+			b.SocketDir, info.SocketDir, render.ShellWord(info.SocketDir))
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
 		local, remote := b.Settings[name], info.Settings[name]
 		if remote != "" && local != remote {
 			return NewProblem(ConfigMismatch, map[string]any{"setting": name, "here": local, "cluster": remote},
 				"--%s is %s on this node but %s in the cluster; start this node with --%s %s",
-				name, local, remote, name, remote)
+				name, local, remote, name, render.ShellWord(remote))
 		}
 	}
 	return nil

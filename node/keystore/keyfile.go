@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/internal/render"
 	"holdfast/internal/textfile"
 	"holdfast/wal/durable"
 )
@@ -63,7 +64,7 @@ func readKeys(path string) (keys, error) {
 func CheckKeyFile(path string) error {
 	list, err := readKeys(path)
 	if err == nil && len(list) == 0 {
-		err = fmt.Errorf("key file: %s: no such file; create it with: holdfast keygen >%s", path, path)
+		err = fmt.Errorf("key file: %s: no such file; create it with: holdfast keygen >%s", path, render.ShellWord(path))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/backup"
 )
@@ -36,7 +37,7 @@ func openSource(ctx context.Context, l *backup.Locations, location, id string) (
 		return &source{Storage: storage, manifest: manifest}, nil
 	case errors.Is(err, fs.ErrNotExist):
 		err = backup.Reject("backup %q not found in %s; list the available backups with: holdfast backup list --location %s",
-			id, location, location)
+			id, location, render.ShellWord(location))
 	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		err = backup.Reject("%s: %v; choose another backup", manifestName(id), err)
 	}

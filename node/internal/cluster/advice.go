@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/internal/render"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
@@ -24,8 +25,9 @@ const (
 func (c *Config) errCopy(id uint64, originalAddr string) error {
 	return fmt.Errorf("%s: %w: member %016x was found running at its registered address, %s; %s; "+
 		"to move the member to %s instead, and %s for a drill or staging, stop the other process permanently, and replace this directory with a new copy; "+
-		"if this directory already has the member's latest data, run 'rm %s' instead of copying",
-		c.DataDir, ErrCopy, id, originalAddr, adviceForCopy, c.peerAddr(), unlessCopy, datadir.CopyMarkerPath(c.DataDir))
+		"if this directory already has the member's latest data, run %s instead of copying",
+		c.DataDir, ErrCopy, id, originalAddr, adviceForCopy, c.peerAddr(), unlessCopy,
+		render.InlineCommand("rm %s", render.PathOperand(datadir.CopyMarkerPath(c.DataDir))))
 }
 
 func (c *Config) forceIgnoredWithoutData() string {
@@ -34,12 +36,12 @@ func (c *Config) forceIgnoredWithoutData() string {
 
 func (c *Config) forceIgnoredAfterRestore() string {
 	return fmt.Sprintf("settings: --force-new-cluster is ignored because %s was just restored; remove the flag; to run this member alone, run: holdfast recover --data-dir %s",
-		c.DataDir, c.DataDir)
+		c.DataDir, render.ShellWord(c.DataDir))
 }
 
 func (c *Config) forceIgnoredAgain() string {
 	return fmt.Sprintf("settings: --force-new-cluster is ignored because the previous start also had it, so this node remains a member of its cluster; %s, remove the flag; to force a new cluster again, run: holdfast recover --data-dir %s",
-		unlessCopy, c.DataDir)
+		unlessCopy, render.ShellWord(c.DataDir))
 }
 
 const bootstrapIgnoredForJoinList = "settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag"
@@ -49,13 +51,13 @@ func (c *Config) bootstrapIgnoredForMember() string {
 }
 
 func (c *Config) bootstrapIgnoredForCluster(r reply) string {
-	return fmt.Sprintf("settings: --bootstrap and --bootstrap-expect are ignored because the cluster at %s lists %s as a member; to rejoin it, remove the flag, and run '%s'; to create a new cluster, stop the old members, and restart this server",
+	return fmt.Sprintf("settings: --bootstrap and --bootstrap-expect are ignored because the cluster at %s lists %s as a member; to rejoin it, remove the flag, and run %s; to create a new cluster, stop the old members, and restart this server",
 		r.addr, c.Name, c.joinCommand(r.addr))
 }
 
 func bootstrapIgnoredForOldData(dir string) string {
 	return fmt.Sprintf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
-		dir, dir)
+		dir, render.ShellWord(dir))
 }
 
 func bootstrapObstacle(advice string) obstacle {
@@ -121,8 +123,8 @@ func (r reply) cluster() transport.ClusterIdentity {
 
 // moveAsideCommand returns the quoted command that makes this node a new member, and keeps the data of self.
 func (c *Config) moveAsideCommand(self datadir.Identity) string {
-	path := datadir.MemberPath(c.DataDir)
-	return fmt.Sprintf("'mv %s %s.%.8s'", path, path, self.Lineage)
+	path := render.PathOperand(datadir.MemberPath(c.DataDir))
+	return render.InlineCommand("mv %s %s", path, fmt.Sprintf("%s.%.8s", path, self.Lineage))
 }
 
 // replaceAdvice is like rejoinAdvice for a node that has the data of the member self.
@@ -134,11 +136,11 @@ func (c *Config) replaceAdvice(self datadir.Identity, addr, listedAs string) str
 // still lists it, or "".
 func (c *Config) rejoinAdvice(addr, listedAs string) string {
 	if c.Mode == Server {
-		return fmt.Sprintf("and start this server with --retry-join %s and without --bootstrap", addr)
+		return fmt.Sprintf("and start this server with --retry-join %s and without --bootstrap", render.ShellWord(addr))
 	}
-	commands := fmt.Sprintf("'holdfast member add %s --peer-urls %s'", c.Name, strings.Join(c.PeerURLs, ","))
+	commands := render.InlineCommand("holdfast member add %s --peer-urls %s", c.Name, strings.Join(c.PeerURLs, ","))
 	if listedAs != "" {
-		commands = fmt.Sprintf("'holdfast member remove %s' and %s", listedAs, commands)
+		commands = render.InlineCommand("holdfast member remove %s", listedAs) + " and " + commands
 	}
 	return fmt.Sprintf("run %s against that cluster, and start this member with the printed settings", commands)
 }
@@ -151,12 +153,13 @@ func (c *Config) errSuperseded(self datadir.Identity) error {
 		cause = fmt.Sprintf("lists this member as a voter, but this member has since created a new cluster in an empty directory (%v)", clusterIdentity(self))
 	}
 	return fmt.Errorf("%s: member %016x: %w: the cluster at %s (%s) %s; no data was deleted; to keep that cluster, %s; "+
-		"to keep this member's data instead, and "+unlessCopy+", stop all other members and rename their member/, run 'holdfast recover --data-dir %s', start this member, and add the others again; see docs/guides/troubleshooting.md",
-		c.DataDir, self.Member, ErrSuperseded, other.Addr, other.Cluster, cause, c.replaceAdvice(self, other.Addr, other.ListedAs), c.DataDir)
+		"to keep this member's data instead, and "+unlessCopy+", stop all other members and rename their member/, run %s, start this member, and add the others again; see docs/guides/troubleshooting.md",
+		c.DataDir, self.Member, ErrSuperseded, other.Addr, other.Cluster, cause, c.replaceAdvice(self, other.Addr, other.ListedAs),
+		render.InlineCommand("holdfast recover --data-dir %s", c.DataDir))
 }
 
 func (c *Config) errRecovering() error {
-	return fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", c.DataDir, ErrRecovering, c.DataDir)
+	return fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", c.DataDir, ErrRecovering, render.ShellWord(c.DataDir))
 }
 
 func (c *Config) errNotInitial() error {
@@ -215,20 +218,20 @@ func (c *Config) errBootstrapped(self datadir.Identity, addr string) error {
 		c.DataDir, self.Member, addr, ErrBootstrapped, self.Member)
 }
 
-// joinCommand returns the command that makes this node join the cluster at a peer address. It specifies the endpoint,
+// joinCommand returns the quoted command that makes this node join the cluster at a peer address. It specifies the endpoint,
 // because an operator's environment usually lists those of the whole cluster.
 func (c *Config) joinCommand(addr string) string {
 	endpoint := "URL"
 	if len(c.ClientURLs) > 0 {
 		endpoint = c.ClientURLs[0]
 	}
-	return fmt.Sprintf("holdfast join --endpoints %s %s", endpoint, addr)
+	return render.InlineCommand("holdfast join --endpoints %s %s", endpoint, addr)
 }
 
 // errRemoved returns the error for a member that was removed from its cluster.
 func (c *Config) errRemoved(id uint64) error {
 	if c.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run '%s' with a member's peer address",
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run %s with a member's peer address",
 			c.DataDir, id, replica.ErrRemoved, c.joinCommand("ADDRESS"))
 	}
 	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/internal/datadir"
@@ -187,8 +188,9 @@ func (f *clusterFilter) excludes(s *status) bool {
 
 // withConsentAdvice extends ErrNoConsent with instructions for admitting the server at addr.
 func withConsentAdvice(err error, addr string) error {
-	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
-		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
+	return fmt.Errorf("%w; run %s on a member, or 'holdfast --username root join MEMBER' on the new server, "+
+		"or start that server with --join MEMBER --join-credential-file FILE",
+		err, render.InlineCommand("holdfast --username root join %s", addr))
 }
 
 func (mgr *Manager) memberID() uint64 {

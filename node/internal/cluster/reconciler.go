@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/invariant"
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/internal/replica"
 )
@@ -160,8 +161,8 @@ func (r *reconciler) logIfAlone() {
 		mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
 		return
 	}
-	mgr.logf("no known peers: waiting to join a cluster; run '%s' with a member's peer address, or 'holdfast join --endpoints URL %s' with a member's client URL",
-		mgr.cfg.joinCommand("ADDRESS"), mgr.cfg.peerAddr())
+	mgr.logf("no known peers: waiting to join a cluster; run %s with a member's peer address, or %s with a member's client URL",
+		mgr.cfg.joinCommand("ADDRESS"), render.InlineCommand("holdfast join --endpoints URL %s", mgr.cfg.peerAddr()))
 }
 
 // logLeader logs leader changes.

@@ -183,7 +183,7 @@ func (mgr *Manager) acceptIntroduction(intro *introduction) error {
 		return ErrNotJoined
 	case intro.Cluster != 0 && !mgr.mayJoin(intro.Cluster, intro.Lineage):
 		return fmt.Errorf(
-			"%s is waiting to join a different cluster; to override this, run '%s'",
+			"%s is waiting to join a different cluster; to override this, run %s",
 			mgr.cfg.Name, mgr.cfg.joinCommand(intro.PeerAddr))
 	}
 	mgr.querier.contacts.add(intro.PeerAddr, intro.Cluster)

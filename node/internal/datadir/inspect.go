@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"holdfast/internal/render"
 )
 
 // Contents describes what a start finds in a data directory.
@@ -87,8 +89,8 @@ func planOpen(dir string) (openPlan, error) {
 // --data-dir. Other files are ignored.
 func checkNoOtherMember(dir string, entries []fs.DirEntry) error {
 	reject := func(reason string) error {
-		return fmt.Errorf("data directory: %s: %w: %s; to start without that data, set --data-dir to a new directory, or run 'mkdir %s'",
-			dir, ErrNotDataDirectory, reason, MemberPath(dir))
+		return fmt.Errorf("data directory: %s: %w: %s; to start without that data, set --data-dir to a new directory, or run %s",
+			dir, ErrNotDataDirectory, reason, render.InlineCommand("mkdir %s", render.PathOperand(MemberPath(dir))))
 	}
 	if holdsRaftData(dir) || exists(filepath.Join(dir, raftMarkerFile)) {
 		return reject("it is a part of a data directory; to use its data, set --data-dir to the directory that contains member/")
@@ -100,7 +102,7 @@ func checkNoOtherMember(dir string, entries []fs.DirEntry) error {
 		child := filepath.Join(dir, e.Name())
 		isOwn := formerPattern.MatchString(e.Name()) || e.Name() == memberDir+stagingSuffix
 		if !isOwn && holdsRaftData(RaftPath(child)) {
-			return reject("a subdirectory contains a member's data; to use it, set --data-dir " + child)
+			return reject("a subdirectory contains a member's data; to use it, set --data-dir " + render.ShellWord(child))
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holdfast/internal/logs"
+	"holdfast/internal/render"
 	"holdfast/wal/durable"
 )
 
@@ -82,19 +83,21 @@ func raftRemoved(dir string) (bool, error) {
 	if err != nil {
 		return false, errUnreadable(dir, err)
 	}
-	member := MemberPath(dir)
-	record := filepath.Join(dir, lastMemberFile)
+	member := render.PathOperand(MemberPath(dir))
+	record := render.PathOperand(filepath.Join(dir, lastMemberFile))
 	removed := !m.hasRaft && m.member != "" && m.member == m.last.Token
 	switch {
 	case removed && copiedAfterRemoval(dir):
-		return false, fmt.Errorf("data directory: %s: %w: raft/ is missing, but member/ seems to be a recent copy; to use the data in member/, run 'rm %s'; to start as a new member, run 'mv %s %s'",
-			dir, errAmbiguous, record, member, unusedRemovedDir(dir))
+		return false, fmt.Errorf("data directory: %s: %w: raft/ is missing, but member/ seems to be a recent copy; to use the data in member/, run %s; to start as a new member, run %s",
+			dir, errAmbiguous, render.InlineCommand("rm %s", record),
+			render.InlineCommand("mv %s %s", member, render.PathOperand(unusedRemovedDir(dir))))
 	case m.raft != "" && m.raft != m.member && m.raft != m.last.Token:
-		return false, fmt.Errorf("data directory: %s: %w: raft/ holds no data, and does not belong to the current member/; to use the member to which raft/ belongs, replace %s with its copy or its %s directory; to use member/ as it is, even if it is empty, run 'rm -f %s %s'",
-			dir, errAmbiguous, member, removedDir, record, raftMarkerPath(dir))
+		return false, fmt.Errorf("data directory: %s: %w: raft/ holds no data, and does not belong to the current member/; to use the member to which raft/ belongs, replace %s with its copy or its %s directory; to use member/ as it is, even if it is empty, run %s",
+			dir, errAmbiguous, member, removedDir, render.InlineCommand("rm -f %s %s", record, render.PathOperand(raftMarkerPath(dir))))
 	case m.hasRaft && m.last.Symlink != "" && isMissing(member):
-		return false, fmt.Errorf("data directory: %s: %w: member/ was a symbolic link, which a copy may have skipped; to start with its data, run 'ln -s %s %s'; to start as a new member, run 'mkdir %s'",
-			dir, errAmbiguous, m.last.Symlink, member, member)
+		return false, fmt.Errorf("data directory: %s: %w: member/ was a symbolic link, which a copy may have skipped; to start with its data, run %s; to start as a new member, run %s",
+			dir, errAmbiguous, render.InlineCommand("ln -s %s %s", render.PathOperand(m.last.Symlink), member),
+			render.InlineCommand("mkdir %s", member))
 	}
 	return removed, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/render"
 	"holdfast/transport/certs"
 	"holdfast/wal/durable"
 
@@ -139,7 +140,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	if _, err := os.Stat(cert); err == nil {
 		return fmt.Errorf(
 			"cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first",
-			cert, name)
+			cert, render.ShellWord(name))
 	}
 	issued, err := authority.Issue(kind, name, hosts, certificateLifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)

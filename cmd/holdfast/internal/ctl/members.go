@@ -20,6 +20,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
+	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -257,7 +258,7 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, raw)
 	}
-	confirmation := fmt.Sprintf("Added member named %s with ID %s to cluster", name, added.ID)
+	confirmation := fmt.Sprintf("Added member named %s with ID %s to cluster", render.ShellWord(name), added.ID)
 	if usesDiscovery(ctx, c) {
 		return write(cmd.Root().Writer, fmt.Appendf(nil,
 			"%s\nStart it with --server, --retry-join and an empty data directory, then run \"holdfast status --wait\".\n",
@@ -270,14 +271,22 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	// The note goes to standard error, because scripts evaluate standard output.
 	defer fmt.Fprintln(cmd.Root().ErrWriter,
 		"Start the new member with these settings or, if the other members use --server, with --server and --retry-join.")
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace
 	return write(cmd.Root().Writer, fmt.Appendf(nil, `%s
 
-HOLDFAST_NAME="%s"
-HOLDFAST_INITIAL_CLUSTER="%s"
-HOLDFAST_INITIAL_ADVERTISE_PEER_URLS="%s"
+HOLDFAST_NAME=%s
+HOLDFAST_INITIAL_CLUSTER=%s
+HOLDFAST_INITIAL_ADVERTISE_PEER_URLS=%s
 HOLDFAST_INITIAL_CLUSTER_STATE="existing"
-`, confirmation, escape(name), escape(initialCluster(members, added.ID, name)), escape(strings.Join(added.PeerURLs, ","))))
+`, confirmation, settingValue(name), settingValue(initialCluster(members, added.ID, name)), settingValue(strings.Join(added.PeerURLs, ","))))
+}
+
+// settingValue quotes the value of an environment variable. Like etcdctl, it uses double quotes, unless a shell would
+// interpret the text inside them.
+func settingValue(text string) string {
+	if strings.ContainsAny(text, "\\\"$`!") || !render.IsPrintable(text) {
+		return render.ShellWord(text)
+	}
+	return `"` + text + `"`
 }
 
 // usesDiscovery reports whether a server of the cluster runs with --bootstrap-expect or --bootstrap, so that new members

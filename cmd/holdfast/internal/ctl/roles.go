@@ -13,6 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/render"
 	"holdfast/kernel/access"
 
 	"github.com/urfave/cli/v3"
@@ -130,7 +131,7 @@ func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err er
 	case pattern == "":
 		err = program.Usage(cmd, "No path specified; please use `--path`")
 	case clean != pattern && usesV2(cmd):
-		err = program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
+		err = program.Usage(cmd, "Not canonical path; please use `--path=%s`", render.ShellWord(clean))
 	case selected != 1:
 		err = program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
 	}

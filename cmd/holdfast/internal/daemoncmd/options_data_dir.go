@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/internal/render"
 	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
@@ -100,10 +101,11 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 		if nameAddedOrRemoved && !asInEtcd {
 			p.fail("name",
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
-				fmt.Sprintf("to use it, set --data-dir %s; to start without that data, set --data-dir %s", dir, o.DataDir))
+				fmt.Sprintf("to use it, set --data-dir %s; to start without that data, set --data-dir %s",
+					render.ShellWord(dir), render.ShellWord(o.DataDir)))
 			continue
 		}
 		p.warn("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",
-			o.DataDir, strings.TrimSuffix(dir, suffix), dir)
+			o.DataDir, strings.TrimSuffix(dir, suffix), render.ShellWord(dir))
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node"
 
@@ -119,15 +119,12 @@ func migrationCommands(dir string, self uint64, members []kernel.Member) string 
 	if absolute, err := filepath.Abs(dir); err == nil { // a service has another working directory than its operator
 		dir = absolute
 	}
-	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run 'etcdctl --endpoints %[1]s snapshot save backup.db' once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: '(set -e; holdfast snapshot restore backup.db --data-dir %[2]s/converted --name %[3]s --initial-advertise-peer-urls %[4]s --initial-cluster %[5]s; mv %[2]s/member %[2]s/member.etcd; mv %[2]s/converted/member %[2]s/member; rm -r %[2]s/converted)'; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/guides/migration.md",
-		shellWord(endpoint), shellWord(dir), shellWord(own.Name), shellWord(strings.Join(own.PeerURLs, ",")),
-		shellWord(cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,...")))
+	save := render.InlineCommand("etcdctl --endpoints %s snapshot save backup.db", endpoint)
+	convert := render.InlineCommand("(set -e; holdfast snapshot restore backup.db --data-dir %[1]s/converted --name %[2]s --initial-advertise-peer-urls %[3]s --initial-cluster %[4]s; mv %[1]s/member %[1]s/member.etcd; mv %[1]s/converted/member %[1]s/member; rm -r %[1]s/converted)",
+		dir, own.Name, strings.Join(own.PeerURLs, ","), cmp.Or(strings.Join(list, ","), "NAME=PEER_URL,..."))
+	return fmt.Sprintf("to migrate, start etcd again, stop its clients, and run %s once, with your usual credentials; then stop etcd on all members, copy that file to each, and run there as etcd's user, with that member's name and URL: %s; compare that list with etcdctl member list first; if etcd cannot start, use a copy of one member's member/snap/db as backup.db; see docs/guides/migration.md",
+		save, convert)
 }
-
-var shellSpecial = regexp.MustCompile(`[^\w%+,./:=@-]`)
-
-// shellWord escapes the characters that a shell might interpret.
-func shellWord(s string) string { return shellSpecial.ReplaceAllString(s, `\$0`) }
 
 // savedMembers returns the members in a database that have started, as far as they are readable. After a restore with
 // etcd 3.4, they include those of the previous cluster.

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -154,13 +153,6 @@ func TestOtherDirectoriesAreRejected(t *testing.T) {
 		require.ErrorIs(t, err, test.want, name)
 		require.ErrorContains(t, err, "holdfast snapshot restore backup.db", name)
 	}
-}
-
-func TestShellWordIsOneArgument(t *testing.T) {
-	const word = "~/my dir/é'\"`id`$HOME;*\\#http://[::1]:2380"
-	output, err := exec.CommandContext(t.Context(), "sh", "-c", "printf '<%s>' "+shellWord(word)).Output()
-	require.NoError(t, err)
-	require.Equal(t, "<"+word+">", string(output))
 }
 
 // FuzzParseInitialLog also passes the members to the code that uses them, which must not panic either.
