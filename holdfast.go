@@ -28,7 +28,8 @@ var (
 // Config configures [Start]. The zero value is a cluster of one member on etcd's ports, which only this host can reach.
 // Connections are not encrypted; for TLS and other settings, run the holdfast program.
 type Config struct {
-	// Name identifies the member within its cluster. The default is "default".
+	// Name identifies the member within its cluster. It must be printable, without spaces, "=" or ",". The default is
+	// "default".
 	Name string
 	// DataDir is created if it does not exist. The default is "holdfast.data".
 	DataDir string

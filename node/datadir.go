@@ -44,6 +44,9 @@ func CheckDataDir(dir string) (inUse bool, err error) { return datadir.Check(dir
 // queries its peers or opens its log. It changes nothing.
 func CheckStart(cfg ClusterConfig) (warnings []string, err error) { return cluster.CheckStart(cfg) }
 
+// CheckName returns an error if name is not valid for a new node. The error does not repeat the name.
+func CheckName(name string) error { return cluster.CheckName(name) }
+
 // HasMember reports whether dir contains the data of a member that has run before or was restored.
 func HasMember(dir string) bool { return datadir.HasMember(dir) }
 

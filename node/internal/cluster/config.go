@@ -219,11 +219,14 @@ func (c *Config) anonymousClient() peer.Client {
 // formatID formats a member ID as in log messages.
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// validate returns an error if a peer URL is invalid, or if the name, the URLs or the settings cannot be published.
+// validate returns an error if a name or a peer URL is invalid, or if the URLs or the settings cannot be published.
 func (c *Config) validate() error {
+	if err := c.checkNames(); err != nil {
+		return err
+	}
 	self := kernel.Member{ID: 1, Name: c.Name, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs}
 	if _, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: self}); err != nil {
-		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
+		return fmt.Errorf("start: %w; shorten the URLs", err)
 	}
 	if _, err := kernel.AppendCommand(nil, new(kernel.PublishSettings(c.settings()))); err != nil {
 		return fmt.Errorf("start: invalid settings: %w", err)

@@ -121,12 +121,16 @@ type Node struct {
 	Build string
 }
 
-// Validate returns an error if a node received from the network contains strings that are unsafe to log or display.
+// Validate returns an error if a node received from the network contains strings that are unsafe to log or display,
+// or if it is new and has an invalid name.
 func (n *Node) Validate() error {
 	for _, text := range []string{n.Name, n.PeerAddr, n.Build, n.Datacenter} {
 		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, isUnsafeRune) {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}
+	}
+	if err := CheckName(n.Name); err != nil && n.Cluster == 0 { // a member may keep its stored name
+		return fmt.Errorf("node %.64q: name %.64q: %w", n.PeerAddr, n.Name, err)
 	}
 	if _, _, err := net.SplitHostPort(n.PeerAddr); err != nil {
 		return fmt.Errorf("node %.64q: %w", n.PeerAddr, err)

@@ -53,6 +53,9 @@ func inspect(cfg *Config) (d disk, err error) {
 // the caller must call Close.
 func (mgr *Manager) open(ctx context.Context) error {
 	if mgr.cfg.Mode == Client {
+		if err := mgr.cfg.checkNames(); err != nil {
+			return err
+		}
 		return mgr.listen(datadir.Identity{})
 	}
 	if err := mgr.cfg.validate(); err != nil {

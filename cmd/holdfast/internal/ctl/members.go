@@ -21,6 +21,7 @@ import (
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
 	"holdfast/internal/render"
+	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
 )
@@ -57,7 +58,7 @@ func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			learner = " isLearner=true"
 		}
 		if m.Name == "" {
-			fmt.Fprintf(&text, "%s[unstarted]: peerURLs=%s%s\n", m.ID, peers, learner)
+			fmt.Fprintf(&text, "%s[unstarted]: peerURLs=%s%s\n", m.ID, printableKey(peers), learner)
 			continue
 		}
 		fmt.Fprintf(&text, "%s: name=%s peerURLs=%s clientURLs=%s isLeader=%v%s\n",
@@ -162,17 +163,17 @@ func checkMember(ctx context.Context, c *client.Client, m client.Member, text *b
 		healthy, err := c.Health(ctx, url)
 		if err != nil {
 			health.Error = err.Error()
-			fmt.Fprintf(text, "failed to check the health of member %s on %s: %v\n", m.ID, url, err)
+			fmt.Fprintf(text, "failed to check the health of member %s on %s: %v\n", m.ID, printableKey(url), logs.EscapeError(err))
 			continue
 		}
 		health.Healthy = healthy
 		health.URL = url
 		health.Error = ""
 		word := healthWord(healthy)
-		fmt.Fprintf(text, "member %s is %s: got %s result from %s\n", m.ID, word, word, url)
+		fmt.Fprintf(text, "member %s is %s: got %s result from %s\n", m.ID, word, word, printableKey(url))
 		return health
 	}
-	fmt.Fprintf(text, "member %s is unreachable: %v are all unreachable\n", m.ID, m.ClientURLs)
+	fmt.Fprintf(text, "member %s is unreachable: %v are all unreachable\n", m.ID, logs.Escape(fmt.Sprint(m.ClientURLs)))
 	return health
 }
 
@@ -237,11 +238,17 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	if err := node.CheckName(name); err != nil {
+		return program.Usage(cmd, "NAME %q: %v", name, err)
+	}
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	if err := checkNameUnused(ctx, c, name, urls); err != nil {
+		return err
+	}
 	added, raw, err := c.AddMember(ctx, urls, cmd.Bool("learner"))
 	var rejection *client.StoreError
 	if errors.As(err, &rejection) && strings.Contains(rejection.Message, "peerURL exists") {
@@ -278,6 +285,24 @@ HOLDFAST_INITIAL_CLUSTER=%s
 HOLDFAST_INITIAL_ADVERTISE_PEER_URLS=%s
 HOLDFAST_INITIAL_CLUSTER_STATE="existing"
 `, confirmation, settingValue(name), settingValue(initialCluster(members, added.ID, name)), settingValue(strings.Join(added.PeerURLs, ","))))
+}
+
+// checkNameUnused returns an error if a member at other URLs has the name. The server cannot check this, because the
+// request contains only the URLs.
+func checkNameUnused(ctx context.Context, c *client.Client, name string, urls []string) error {
+	members, _, err := c.Members(ctx)
+	if err != nil {
+		return requestError("member add", c, err)
+	}
+	for _, m := range members {
+		sharesURL := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
+		if m.Name == name && !sharesURL { // the server rejects a shared URL
+			return commandError("member add", name,
+				codedError{error: fmt.Errorf("member %s already has this name", m.ID), code: exitCondition},
+				`choose another name or, to replace that member, remove it first with "holdfast member remove"`)
+		}
+	}
+	return nil
 }
 
 // settingValue quotes the value of an environment variable. Like etcdctl, it uses double quotes, unless a shell would

@@ -133,6 +133,9 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 // restoredMembers returns a restore with the members that the flags specify, and without a state.
 func restoredMembers(cmd *cli.Command) (*node.RestoredMember, error) {
 	name := cmd.String("name")
+	if err := node.CheckName(name); err != nil {
+		return nil, program.Usage(cmd, "--name %q: %v", name, err)
+	}
 	advertised := cmdline.SplitList(cmd.String("initial-advertise-peer-urls"))
 	if len(advertised) == 0 {
 		advertised = []string{daemoncmd.EtcdDefaultPeerURL}
@@ -151,6 +154,9 @@ func restoredMembers(cmd *cli.Command) (*node.RestoredMember, error) {
 
 	restore := new(node.RestoredMember)
 	for _, m := range list {
+		if err := node.CheckName(m.Name); err != nil {
+			return nil, program.Usage(cmd, "--initial-cluster: member name %q: %v", m.Name, err)
+		}
 		id := etcdfile.MemberID(m.PeerURLs, cmd.String("initial-cluster-token"))
 		restore.Members = append(restore.Members, kernel.Member{ID: id, Name: m.Name, PeerURLs: m.PeerURLs})
 		if m.Name != name {

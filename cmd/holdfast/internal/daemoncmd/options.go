@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -247,36 +246,15 @@ func (p *optionParser) list(flag string) []string {
 }
 
 func (p *optionParser) name() string {
-	name := p.required("name")
-	if cause := badName(name); cause != "" {
-		p.fail("name", cause, "use a name such as node1")
+	cfg := node.ClusterConfig{Name: p.required("name"), DataDir: dataDir(p.cmd)}
+	if err := cfg.CheckOwnName(); err != nil {
+		p.fail("name", err.Error(), "use a name such as node1")
 	}
-	return name
+	return cfg.Name
 }
 
 // isStatic reports whether the node is started like etcd, without --server or --client.
 func (p *optionParser) isStatic() bool { return !p.cmd.Bool("server") && !p.cmd.Bool("client") }
-
-// badName returns the reason why name is not a valid member name, or "" if it is valid.
-func badName(name string) string {
-	switch {
-	case name == "":
-		return "the name is empty"
-	case len(name) > kernel.MaxNameBytes:
-		return fmt.Sprintf("exceeds %d bytes", kernel.MaxNameBytes)
-	case strings.ContainsFunc(name, isForbiddenInName):
-		return `must not contain spaces, control characters, "=" or ","`
-	}
-	return ""
-}
-
-func isForbiddenInName(r rune) bool {
-	switch r {
-	case '=', ',', unicode.MaxASCII, unicode.ReplacementChar: // MaxASCII is the control character DEL
-		return true
-	}
-	return r <= ' '
-}
 
 func (p *optionParser) token() string {
 	token := cmp.Or(p.cmd.String("initial-cluster-token"), node.DefaultToken)
@@ -522,14 +500,11 @@ func ParseInitialCluster(text string) (members []node.InitialMember, advice stri
 	return members, "", nil
 }
 
-// parseInitialEntry parses one NAME=URL pair.
+// parseInitialEntry parses one NAME=URL pair. It accepts any name, because an existing member may keep an invalid one.
 func parseInitialEntry(entry string) (name, peerURL string, err error) {
 	name, address, found := strings.Cut(entry, "=")
-	if !found {
+	if !found || name == "" {
 		return "", "", fmt.Errorf("invalid member %q", entry)
-	}
-	if cause := badName(name); cause != "" {
-		return "", "", fmt.Errorf("%q: %s", entry, cause)
 	}
 	peerURL, err = ParseAddress(address)
 	if err != nil {

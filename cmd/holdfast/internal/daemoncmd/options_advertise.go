@@ -165,5 +165,9 @@ func (p *optionParser) initialCluster(name string) []node.InitialMember {
 	if err != nil {
 		p.fail(flag, err.Error(), advice)
 	}
+	cfg := node.ClusterConfig{Initial: members, DataDir: dataDir(p.cmd), Existing: p.state() == stateExisting}
+	if err := cfg.CheckInitialNames(); err != nil {
+		p.fail(flag, err.Error(), "use names such as node1")
+	}
 	return members
 }
