@@ -64,13 +64,37 @@ func (a Author) String() string {
 }
 
 // Matches reports whether text identifies the author: it is the whole description, or the name or the address in it, or
-// the host that the request came from. What a client agent claims about its client is not enough.
+// the host that the request came from. A quoted name also matches without its quotes, unless it could then pass for
+// another author. What a client agent claims about its client is not enough.
 func (a Author) Matches(text string) bool {
 	host, _, _ := strings.Cut(a.Address, " for ")
 	if _, proxy, ok := strings.Cut(host, " via "); ok {
 		host = proxy
 	}
-	return text != "" && slices.Contains([]string{a.String(), a.label(), a.Address, host}, text)
+	forms := []string{a.String(), a.label(), a.Address, host}
+	if !resemblesOtherAuthor(a.Name) {
+		forms = append(forms, a.Name, a.Name+" ("+a.Address+")")
+	}
+	return text != "" && slices.Contains(forms, text)
+}
+
+// resemblesOtherAuthor reports whether a client's name, without quotes, could identify a different author.
+func resemblesOtherAuthor(name string) bool {
+	_, err := strconv.QuotedPrefix(name)
+	isQuoted := err == nil && name[0] == '"'
+	return name == "" || isQuoted || isReserved(name) || slices.ContainsFunc(strings.Split(name, " ("), startsWithAddress)
+}
+
+// isReserved reports whether name is the label of an author that has no name.
+func isReserved(name string) bool {
+	return name == anonymous || name == unknownKind || slices.Contains(slices.Collect(maps.Values(kindNames)), name)
+}
+
+// startsWithAddress reports whether the first word of text is an IP address, which may close a parenthesis.
+func startsWithAddress(text string) bool {
+	firstWord, _, _ := strings.Cut(text, " ")
+	_, err := netip.ParseAddr(strings.TrimSuffix(firstWord, ")"))
+	return err == nil
 }
 
 // label returns the author's name, or its kind. A name is quoted if it could pass for another author. The web
@@ -84,11 +108,10 @@ func (a Author) label() string {
 	}
 	quoted := strconv.Quote(a.Name)
 	hasEscapes := quoted != `"`+a.Name+`"`
-	isReserved := a.Name == anonymous || a.Name == unknownKind || slices.Contains(slices.Collect(maps.Values(kindNames)), a.Name)
 	firstWord, _, _ := strings.Cut(a.Name, " ")
 	_, err := netip.ParseAddr(firstWord)
 	hasAddress := err == nil || strings.Contains(a.Name, "(")
-	if hasEscapes || isReserved || hasAddress || strings.TrimSpace(a.Name) != a.Name {
+	if hasEscapes || isReserved(a.Name) || hasAddress || strings.TrimSpace(a.Name) != a.Name {
 		return quoted
 	}
 	return a.Name

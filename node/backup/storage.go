@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"holdfast/internal/logs"
 )
 
 // Storage stores backup files, for example in a directory. Names are relative, slash-separated paths. Only Open is safe
@@ -146,5 +148,5 @@ func (e *RequestError) Unwrap() error { return e.Cause }
 
 // Reject returns a [RequestError] with a formatted message.
 func Reject(format string, args ...any) error {
-	return &RequestError{Message: fmt.Sprintf(format, args...)}
+	return &RequestError{Message: logs.Escape(fmt.Sprintf(format, args...))}
 }

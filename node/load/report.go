@@ -112,12 +112,12 @@ func (r Report) OfUser(name string) Report {
 	return summarize(own)
 }
 
-// OfClient returns the part of the report that the clients with the given name or address have caused. A
-// proxied request matches both of its addresses. The argument must not be empty.
+// OfClient returns the part of the report that the clients with the given name, address or "NAME (ADDRESS)" have caused.
+// A proxied request matches both of its addresses. The argument must not be empty.
 func (r Report) OfClient(nameOrAddress string) Report {
 	return summarize(slices.DeleteFunc(slices.Clone(r.Activities), func(row Row) bool {
 		origin, proxy, _ := strings.Cut(row.Address, " via ")
-		return !slices.Contains([]string{row.Name, row.Address, origin, proxy}, nameOrAddress)
+		return !slices.Contains([]string{row.Name, row.Address, origin, proxy, row.Name + " (" + row.Address + ")"}, nameOrAddress)
 	}))
 }
 

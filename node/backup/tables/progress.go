@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/node/backup"
 )
@@ -256,7 +257,7 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 		if exists && p.Mode == FailIfExists {
 			return backup.Reject(
 				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",
-				t.Name, SkipIfExists, Overwrite)
+				render.QuoteListEntry(t.Name), SkipIfExists, Overwrite)
 		}
 		entry := TableProgress{Name: t.Name, State: Waiting}
 		if exists && p.Mode == SkipIfExists {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/internal/logs"
+	"holdfast/internal/render"
 	"holdfast/kernel"
 	"holdfast/kernel/repair"
 	"holdfast/kernel/tree"
@@ -271,10 +272,10 @@ func (r *Restorer) checkFiles(
 		if exceeded := cmp.Or(usage.Check(preview.Growth-earlierGrowth), staging.Check(stagedBytes)); exceeded != nil {
 			return backup.Reject(
 				"table %s: %s; nothing was changed; delete keys, or %s",
-				t.Name, exceeded.Cause, health.QuotaAdvice(view))
+				render.QuoteListEntry(t.Name), exceeded.Cause, health.QuotaAdvice(view))
 		}
 		if exceeded := health.CheckRestore(usage, stagedBytes); exceeded != nil {
-			return backup.Reject("table %s: %s; nothing was changed", t.Name, exceeded.Cause)
+			return backup.Reject("table %s: %s; nothing was changed", render.QuoteListEntry(t.Name), exceeded.Cause)
 		}
 	}
 	preview.FinishAt(view)

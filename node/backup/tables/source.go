@@ -86,16 +86,16 @@ func (s *source) describeTables() string {
 // files are corrupt.
 func (s *source) read(ctx context.Context, t Table, visit func(*kernel.TableItem) error) error {
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
-		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
+		return fmt.Errorf("table %s: %w: shards are missing from the manifest", render.QuoteListEntry(t.Name), errDamaged)
 	}
 	wantTable := t.table()
 	var previous *kernel.TableItem
 	if wantTable.name() != t.Name {
-		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, wantTable.name())
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", render.QuoteListEntry(t.Name), errDamaged, wantTable.name())
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {
-			return fmt.Errorf("table %s: %w: shard %d has an invalid name", t.Name, errDamaged, i+1)
+			return fmt.Errorf("table %s: %w: shard %d has an invalid name", render.QuoteListEntry(t.Name), errDamaged, i+1)
 		}
 		wantHeader := shardHeader{
 			BackupID:    s.manifest.BackupID,

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -58,7 +59,7 @@ func HasFlag(cmd *cli.Command, name string) bool {
 	return ok
 }
 
-// FlagValues returns the value of each occurrence of a flag on the command line, exactly as it was typed.
+// FlagValues returns the value of each occurrence of a flag on the command line, before it is split into a list.
 func FlagValues(cmd *cli.Command, name string) []string { return Of(cmd).flags[name] }
 
 // last returns the last value of a flag on the command line.
@@ -74,7 +75,8 @@ func (l *Line) last(name string) (value string, given bool) {
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
 // Scan records the command line in app and rewrites it as "COMMAND FLAGS -- OPERANDS", because the library would treat
-// any operand that begins with a dash as a flag. An invalid command line is left for the library to report.
+// any operand that begins with a dash as a flag. It also reverses [render.QuoteName]. An invalid command line is
+// left for the library to report.
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{
 		Command: app,
@@ -105,6 +107,7 @@ func Scan(app *cli.Command, args []string) []string {
 	if !valid || lacksSubcommand || guessedWrong {
 		return args
 	}
+	unquoteOperands(line.Command, s.operands)
 	if len(s.operands) > 0 {
 		s.flags = append(s.flags, "--")
 	}
@@ -251,6 +254,11 @@ func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool, know
 		}
 		value = s.next()
 		s.flags = append(s.flags, value)
+	}
+	if takesValue && slices.Contains(nameFlags, flag.Names()[0]) {
+		last := &s.flags[len(s.flags)-1] // ends with the value in both forms of a flag
+		name := render.UnquoteName(value)
+		*last, value = strings.TrimSuffix(*last, value)+name, name
 	}
 
 	// With an unset variable, a flag would swallow the next one, such as --dry-run, and a boolean would be true.

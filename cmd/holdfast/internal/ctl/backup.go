@@ -86,7 +86,7 @@ func locationFlag() *cli.StringFlag {
 func tablesFlag(verb string) cli.Flag {
 	return &cmdline.ListFlag{
 		Name:   "tables",
-		Config: cmdline.ParseList,
+		Config: cmdline.ParseNames,
 		Usage:  verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " holds the top-level keys",
 		Local:  true,
 	}
@@ -108,7 +108,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		err = printRaw(cmd.Root().Writer, body)
 	} else if result.Status == tables.Completed {
-		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), request.Location))
+		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), printableKey(request.Location)))
 	}
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
+	"holdfast/internal/render"
 	"holdfast/node/backup/tables"
 	"holdfast/node/changes"
 
@@ -106,7 +107,7 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if request.DryRun {
 		for _, table := range started.Tables {
 			if table.Status == tables.Skipped {
-				cmdline.Note(cmd, "Table %s exists, and would be skipped.\n", printableKey(table.Name))
+				cmdline.Note(cmd, "Table %s exists, and would be skipped.\n", render.QuoteListEntry(table.Name))
 			}
 		}
 		return nil
@@ -243,7 +244,7 @@ func restoreLine(ctx context.Context, c *client.Client) string {
 func describeRestore(progress *tables.RestoreProgress) string {
 	var text strings.Builder
 	for _, table := range progress.Tables {
-		fmt.Fprintf(&text, "%s: %s", printableKey(table.Name), table.State)
+		fmt.Fprintf(&text, "%s: %s", render.QuoteListEntry(table.Name), table.State)
 		if table.State == tables.Completed {
 			fmt.Fprintf(&text, ", %d keys", table.Keys-table.KeysSkipped)
 			if table.KeysSkipped > 0 {

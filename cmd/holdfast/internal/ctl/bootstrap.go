@@ -204,7 +204,7 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), status.Code, status.Details.Message)
 	}
 	for _, warning := range status.Warnings {
-		cmdline.Note(cmd, "%s", warning.Message)
+		cmdline.Note(cmd, "%s", logs.Escape(warning.Message))
 	}
 	return printTextOrJSON(cmd, status, status.State+"\n")
 }

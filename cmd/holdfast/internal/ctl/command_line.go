@@ -34,7 +34,7 @@ func newCommandLine(cmd *cli.Command, name string) *commandLine {
 
 // add adds a flag with a value.
 func (l *commandLine) add(name string, value any) *commandLine {
-	text := fmt.Sprint(value)
+	text := cmdline.QuoteFlagValue(name, fmt.Sprint(value))
 	separator := " "
 	if strings.HasPrefix(text, "--") {
 		separator = "="
@@ -73,7 +73,7 @@ func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
 	if isPrefix {
 		l.enable("prefix")
 	}
-	switch {
+	switch key = printableKey(key); {
 	case key == "-":
 		l.key = []string{key}
 	case strings.HasPrefix(key, "-"):

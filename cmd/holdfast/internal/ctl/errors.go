@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// commandError returns an error in the form "what: where: cause; advice". Only the advice may have several lines.
+// commandError returns an error in the form "what: where: cause; advice".
 func commandError(what, where string, cause error, advice string) error {
 	return fmt.Errorf("%w; %s", logs.EscapeError(fmt.Errorf("%s: %s: %w", what, where, cause)), advice)
 }
@@ -266,7 +266,8 @@ func deniedV3(err error) bool {
 		errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
-// report prints the failure of a command, and returns the exit code.
+// report prints the failure of a command, and returns the exit code. It escapes the text, so an error that has several
+// lines must be marked with [logs.KeepLines].
 func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) int {
 	code := failure.Code
 	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand {
@@ -286,7 +287,7 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 		}
 		_ = printJSON(stderr, fields) // there is nowhere left to report an error
 	} else {
-		line.Print(stderr, hclog.Error, failure.Text)
+		line.Print(stderr, hclog.Error, logs.ErrorText(failure))
 	}
 	return code
 }

@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/holdfast/internal/migrate"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/internal/subtree"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
@@ -182,7 +183,7 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	cfg = migrate.Config{Hidden: cmd.StringSlice("hidden"), Timeout: timeoutOr(cmd, sourceTimeout)}
 	cfg.V2, cfg.V3 = keySpaces(cmd)
-	cfg.Logf = func(format string, args ...any) { cmdline.Note(cmd, format, args...) }
+	cfg.Logf = func(format string, args ...any) { cmdline.Note(cmd, "%s", logs.Escape(fmt.Sprintf(format, args...))) }
 
 	// Parse the URL like an entry of --endpoints.
 	parsed, err := client.New([]string{sourceURL(cmd)}, cfg.Timeout)

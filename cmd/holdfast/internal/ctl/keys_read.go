@@ -6,14 +6,11 @@ import (
 	"errors"
 	"net/url"
 	"slices"
-	"strconv"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -159,11 +156,5 @@ func writeDescendants(text *bytes.Buffer, dir client.Node, markDirs bool) {
 	}
 }
 
-// printableKey quotes a key that contains control characters or invalid UTF-8, which could forge lines or control the
-// terminal.
-func printableKey(key string) string {
-	if strings.ContainsFunc(key, unicode.IsControl) || !utf8.ValidString(key) {
-		return strconv.Quote(key)
-	}
-	return key
-}
+// printableKey returns a key or a name in a form that cannot forge a line, and that commands accept.
+func printableKey(key string) string { return render.QuoteName(key) }

@@ -17,6 +17,7 @@ import (
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
@@ -211,6 +212,7 @@ func (l *backupLocation) explain(err error) error {
 		advice = "specify the cluster's --snapshot-location, or a copy of it"
 	case errors.Is(err, replay.ErrEmpty) || errors.Is(err, replay.ErrSeveralLineages):
 		advice = "select one with --lineage:\n" + strings.TrimSpace(l.describe())
+		return logs.KeepLines(codedError{error: commandError(program.CommandName(l.cmd), l.name, err, advice), code: code})
 	case errors.Is(err, replay.ErrWrongKey):
 		advice = keyAdvice(l.cmd, err, advice) + `; if the keys are correct, "holdfast snapshot inspect --from" shows what can be recovered`
 	case mayBeIntact(err) || errors.As(err, new(keyFileError)):

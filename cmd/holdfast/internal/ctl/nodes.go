@@ -93,6 +93,12 @@ func consulRequest(ctx context.Context, cmd *cli.Command, what, method, path str
 	return body, nil
 }
 
+// consulUsage returns the error for missing arguments, in Consul's format.
+func consulUsage(problem, usage string) error {
+	err := logs.KeepLines(errors.New(problem + "\n\nUsage: " + usage))
+	return &program.PlainError{Text: err.Error(), Code: program.ExitFailed, Err: err}
+}
+
 // noteEndpoint prints which endpoint responded if there are several. It is used for results that differ between nodes.
 func noteEndpoint(cmd *cli.Command, c *client.Client) {
 	if len(c.Endpoints()) > 1 {
@@ -104,10 +110,7 @@ func noteEndpoint(cmd *cli.Command, c *client.Client) {
 func join(ctx context.Context, cmd *cli.Command) error {
 	addrs := cmd.Args().Slice()
 	if len(addrs) == 0 {
-		return &program.PlainError{
-			Text: "At least one address to join must be specified.\n\nUsage: holdfast join ADDRESS...",
-			Code: program.ExitFailed,
-		}
+		return consulUsage("At least one address to join must be specified.", "holdfast join ADDRESS...")
 	}
 	if err := requireOneEndpoint(cmd); err != nil {
 		return err
@@ -230,7 +233,7 @@ func info(ctx context.Context, cmd *cli.Command) error {
 	for _, section := range slices.Sorted(maps.Keys(self.Stats)) {
 		fmt.Fprintln(&text, section+":")
 		for _, name := range slices.Sorted(maps.Keys(self.Stats[section])) {
-			fmt.Fprintf(&text, "\t%s = %s\n", name, self.Stats[section][name])
+			fmt.Fprintf(&text, "\t%s = %s\n", name, logs.Escape(self.Stats[section][name]))
 		}
 	}
 	return printTextOrJSON(cmd, self.Stats, text.String())
@@ -254,10 +257,7 @@ func leave(ctx context.Context, cmd *cli.Command) error {
 func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	args := cmd.Args().Slice()
 	if len(args) != 1 {
-		return &program.PlainError{
-			Text: "A single node name must be specified to force leave.\n\nUsage: holdfast force-leave [--prune] NODE",
-			Code: program.ExitFailed,
-		}
+		return consulUsage("A single node name must be specified to force leave.", "holdfast force-leave [--prune] NODE")
 	}
 	if err := confirmRemoval(ctx, cmd, args[0]); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/etcdv2"
 	"holdfast/internal/client"
+	"holdfast/internal/render"
 	"holdfast/kernel"
 
 	"github.com/dustin/go-humanize"
@@ -196,7 +197,7 @@ func describeUsage(usage etcdv2.Usage) string {
 	}
 	for _, entry := range usage.Children {
 		name := entry.Key
-		if strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		if !render.IsPrintable(name) || printableKey(name) != name {
 			name = strconv.Quote(name) // key names are untrusted input
 		} else if entry.Dir {
 			name += "/"

@@ -223,7 +223,7 @@ func setAside(cmd *cli.Command, dir string, out io.Writer) error {
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.
 func describeRecovery(r *node.Recovery, dir string) []byte {
 	var text bytes.Buffer
-	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
+	fmt.Fprintf(&text, "%s: member %s\n", printableKey(dir), describeMember(r.Member))
 	if r.Left {
 		text.WriteString("This node left its cluster and is missing any writes committed since then. It will be assigned a new member ID.\n")
 	}
@@ -270,5 +270,5 @@ func describeMember(m kernel.Member) string {
 	if len(m.PeerURLs) == 0 {
 		return fmt.Sprintf("%016x at an unknown address; make sure that it is stopped, because it could not be queried", m.ID)
 	}
-	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, strings.Join(m.PeerURLs, ","))
+	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, printableKey(strings.Join(m.PeerURLs, ",")))
 }

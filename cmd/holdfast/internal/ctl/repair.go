@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/logs"
 	"holdfast/kernel/repair"
 	"holdfast/node/changes"
 
@@ -106,7 +107,7 @@ func describePreview(cmd *cli.Command, heading string, preview *changes.Preview,
 		fmt.Fprintf(&text, "Total: %s\n", total)
 	}
 	for _, warning := range preview.Warnings {
-		text.WriteString(warning + "\n")
+		text.WriteString(logs.Escape(warning) + "\n")
 	}
 	if preview.Reasons[repair.Leased]+preview.Reasons[repair.ProgramState] > 0 && cmd.Name != "restore" && !preview.SkipsAll {
 		text.WriteString("To write the keys of a program that is stopped, or that uses no locks, select only them, and add --include-leased.\n")

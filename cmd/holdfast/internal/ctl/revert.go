@@ -14,6 +14,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
+	"holdfast/internal/logs"
 	"holdfast/kernel/repair"
 
 	"github.com/urfave/cli/v3"
@@ -153,7 +154,7 @@ func historyError(cmd *cli.Command, c *client.Client, err error) error {
 	switch {
 	case rejected && rejection.Status == http.StatusGone: // the message has its own advice
 		message := strings.Replace(rejection.Message, "\n  holdfast import", "\n  "+newCommandLine(cmd, "import").String(), 1)
-		return codedError{error: fmt.Errorf("%s: %s", describeV3(cmd), message), code: exitNotFound}
+		return logs.KeepLines(codedError{error: fmt.Errorf("%s: %s", describeV3(cmd), message), code: exitNotFound})
 	case rejected && rejection.Status == http.StatusForbidden:
 		return commandError(describeV3(cmd), rejection.Endpoint, err, "specify a KEY or a --prefix for which your roles have permission")
 	}

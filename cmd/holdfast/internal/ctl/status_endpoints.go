@@ -130,7 +130,7 @@ func (list endpointStatuses) reportSplit(cmd *cli.Command) error {
 	fmt.Fprintln(table, "Endpoint\tCluster ID\tLineage ID\tHealth\tMembers")
 	for _, e := range list {
 		if e.Error == "" {
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", e.Endpoint, e.ClusterID, e.Lineage, e.Health, strings.Join(e.Members, ","))
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", e.Endpoint, e.ClusterID, e.Lineage, e.Health, printableKey(strings.Join(e.Members, ",")))
 		}
 	}
 	_ = table.Flush() // writes to a bytes.Buffer cannot fail

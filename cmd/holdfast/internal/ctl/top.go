@@ -96,7 +96,7 @@ func refreshTop(ctx context.Context, cmd *cli.Command, c *client.Client, report 
 		screen := fmt.Sprintf("%s, sorted by %s (see --sort). Press Ctrl-C to exit.\n",
 			formatTime(time.Now()), cmd.String("sort"))
 		if failure != nil {
-			screen += failure.Error() + "\n"
+			screen += logs.ErrorText(failure) + "\n"
 		} else {
 			screen += fitTop(terminal, report, load.Order(cmd.String("sort")))
 		}

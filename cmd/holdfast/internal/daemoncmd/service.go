@@ -109,7 +109,7 @@ func (s *service) poll(tick *time.Ticker) {
 	var notifications []string
 	if status != s.status {
 		s.status = status
-		notifications = append(notifications, "STATUS="+status)
+		notifications = append(notifications, "STATUS="+logs.Escape(status))
 	}
 	if ready && !s.ready && s.listening.Load() {
 		s.ready = true

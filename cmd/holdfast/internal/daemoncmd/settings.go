@@ -9,6 +9,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/internal/logs"
 
 	"github.com/urfave/cli/v3"
 )
@@ -93,8 +94,11 @@ func (r *settingsReader) applySettings() error {
 	}
 
 	if len(r.problems) > 0 {
+		for i, problem := range r.problems {
+			r.problems[i] = logs.Escape(problem)
+		}
 		text := strings.Join(r.problems, "\n"+cmd.FullName()+": ")
-		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
+		return logs.KeepLines(&program.UsageError{Text: cmdline.AgentCommand + ": " + text})
 	}
 	return nil
 }
