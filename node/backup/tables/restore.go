@@ -303,7 +303,7 @@ func checkTopLevelNode(view *kernel.View, table string, n *tree.Node) error {
 	}
 	if existing, err := view.Get(n.Path); err == nil && existing.Dir != n.Dir {
 		return backup.Reject("table %s: %s is a %s in the store but a %s in the backup; nothing was changed; delete it, or choose other tables",
-			table, n.Path, kindOf(existing), kindOf(n))
+			render.QuoteListEntry(table), render.QuoteName(n.Path), kindOf(existing), kindOf(n))
 	}
 	return nil
 }

@@ -91,7 +91,8 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.TableItem
 	wantTable := t.table()
 	var previous *kernel.TableItem
 	if wantTable.name() != t.Name {
-		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", render.QuoteListEntry(t.Name), errDamaged, wantTable.name())
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s",
+			render.QuoteListEntry(t.Name), errDamaged, render.QuoteListEntry(wantTable.name()))
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {

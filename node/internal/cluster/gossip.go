@@ -129,7 +129,8 @@ func (n *Node) Validate() error {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}
 	}
-	if err := CheckName(n.Name); err != nil && n.Cluster == 0 { // a member may keep its stored name
+	// A request may omit the name, and a member may keep the name that it has stored.
+	if err := CheckName(n.Name); err != nil && n.Name != "" && n.Cluster == 0 {
 		return fmt.Errorf("node %.64q: name %.64q: %w", n.PeerAddr, n.Name, err)
 	}
 	if _, _, err := net.SplitHostPort(n.PeerAddr); err != nil {

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 var invalidNames = []string{
-	"", "a b", "a=b", "a,b", "a\nb", "a\x7f", "a\u0085", "a\u00a0b", "a\u200bb", "\ufeffa", "a\u202e", "a\u3000b", "a\xff",
+	"a b", "a=b", "a,b", "a\nb", "a\x7f", "a\u0085", "a\u00a0b", "a\u200bb", "\ufeffa", "a\u202e", "a\u3000b", "a\xff",
 	strings.Repeat("a", kernel.MaxNameBytes+1),
 }
 
@@ -35,6 +36,8 @@ func TestOneRuleForNames(t *testing.T) {
 			assert.Error(t, err, "%s: %q", where, name)
 		}
 	}
+	assert.ErrorContains(t, (&Config{DataDir: t.TempDir()}).checkNames(), "empty")
+	assert.NoError(t, (&Node{PeerAddr: "127.0.0.1:1"}).Validate(), "a request without a name")
 	assert.ErrorContains(t, CheckName("a\u00a0b"), "U+00A0")
 }
 
@@ -56,4 +59,21 @@ func TestStoredNamesRemainValid(t *testing.T) {
 
 	joining := Config{Name: "n3", DataDir: t.TempDir(), Initial: cfg.Initial, Existing: true}
 	assert.NoError(t, joining.checkNames())
+}
+
+func TestSuggestedCommandsQuoteUserText(t *testing.T) {
+	const dir = "my data;$(id)"
+	cfg := Config{Name: "$(id)", DataDir: dir, PeerURLs: []string{"http://[::1]:2380"}, ClientURLs: []string{"http://[::1]:2379"}}
+	for _, test := range []struct{ text, want string }{
+		{cfg.forceIgnoredAgain(), "--data-dir 'my data;$(id)'"},
+		{cfg.forceIgnoredAfterRestore(), "--data-dir 'my data;$(id)'"},
+		{bootstrapIgnoredForOldData(dir), "--data-dir 'my data;$(id)';"},
+		{cfg.errRecovering().Error(), "--data-dir 'my data;$(id)'"},
+		{cfg.errCopy(1, "a:1").Error(), `"rm 'my data;$(id)/member/`},
+		{cfg.moveAsideCommand(datadir.Identity{}), `"mv 'my data;$(id)/member' 'my data;$(id)/member.`},
+		{cfg.rejoinAdvice("a:1", ""), `"holdfast member add '$(id)' --peer-urls 'http://[::1]:2380'"`},
+		{cfg.joinCommand("a:1"), `"holdfast join --endpoints 'http://[::1]:2379' a:1"`},
+	} {
+		assert.Contains(t, test.text, test.want)
+	}
 }
