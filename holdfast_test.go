@@ -178,7 +178,7 @@ func TestWildcardClientAddressIsAdvertisedWithPeerHost(t *testing.T) {
 }
 
 func TestStartRejectsInvalidName(t *testing.T) {
-	_, err := holdfast.Start(t.Context(), holdfast.Config{
+	_, err := Start(t.Context(), Config{
 		Name: "node 1", DataDir: t.TempDir(), ClientAddr: "127.0.0.1:0", PeerAddr: "127.0.0.1:0",
 	})
 	require.ErrorContains(t, err, `name "node 1": must not contain spaces`)

@@ -332,7 +332,7 @@ func TestStartRejectsInvalidConfig(t *testing.T) {
 			`peer URL: "n2": missing host or port`: func(c *Config) {
 				c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}})
 			},
-			"shorten the name or the URLs": func(c *Config) { c.ClientURLs = []string{long} },
+			"shorten the URLs": func(c *Config) { c.ClientURLs = []string{long} },
 		} {
 			cfg := c.singleConfig("n1", dir)
 			cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
