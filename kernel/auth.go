@@ -2,11 +2,13 @@ package kernel
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 )
 
 // ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still
@@ -23,6 +25,16 @@ func (*ReplaceAccess) opcode() opcode { return opReplaceAccess }
 func (r *ReplaceAccess) fields(c *codec) {
 	revision := r.Access.Revision
 	encoded := string(r.Access.Append(nil))
+	// Decode enforces these limits too, but its error does not name them.
+	for _, user := range r.Access.Users {
+		c.limit("user name", len(user.Name), MaxNameBytes)
+	}
+	for _, role := range r.Access.Roles {
+		c.limit("role name", len(role.Name), MaxNameBytes)
+		for _, pattern := range slices.Concat(role.Read, role.Write) {
+			c.limit("key pattern", len(pattern), tree.MaxPathBytes)
+		}
+	}
 	number(c, &revision)
 	c.text("users, roles and tokens: the total size", &encoded, access.MaxBytes)
 

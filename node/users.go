@@ -63,7 +63,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		}
 		result, err := m.replica.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(after))
 		switch {
-		case errors.Is(err, kernel.ErrLimit):
+		case errors.Is(err, kernel.ErrLimit) && len(after.Append(nil)) > access.MaxBytes:
 			return nil, nil, fmt.Errorf("%w; %s", err, AccessLimitAdvice)
 		case err != nil:
 			return nil, nil, err
