@@ -75,7 +75,7 @@ func (l *Line) last(name string) (value string, given bool) {
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
 // Scan records the command line in app and rewrites it as "COMMAND FLAGS -- OPERANDS", because the library would treat
-// any operand that begins with a dash as a flag. It also reverses [render.QuoteName]. An invalid command line is
+// any operand that begins with a dash as a flag. It also reverses [render.QuoteName] for names. An invalid command line is
 // left for the library to report.
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{

@@ -47,16 +47,29 @@ func cutName(text string) (name, rest string) {
 
 // The operands, by their word in ArgsUsage, and the flags of client commands that accept the result of render.QuoteName.
 var (
-	nameOperands = []string{"KEY", "PREFIX", "RANGE_END", "USER", "ROLE", "MEMBER", "NODE"}
-	nameFlags    = []string{"client", "path", "prefix", "role", "roles", "username"}
+	nameOperands = []string{"USER", "ROLE", "MEMBER", "NODE"}
+	nameFlags    = []string{"client", "role", "roles", "username"}
 )
+
+// acceptsPrintedKey reports whether the named command accepts the result of render.QuoteName for a key. Only those for
+// diagnosis do. The others take keys exactly, as etcdctl does, because scripts pass them their users' text.
+func acceptsPrintedKey(command string) bool {
+	return command == "history" || command == "revert" || command == "du"
+}
+
+// QuoteKey returns the operand that specifies a key to the named command. The result may need shell quoting.
+func QuoteKey(command, key string) string {
+	if acceptsPrintedKey(command) {
+		return render.QuoteName(key)
+	}
+	return key
+}
 
 // unquoteOperands replaces the operands of cmd that are printed names with the names themselves.
 func unquoteOperands(cmd *cli.Command, operands []string) {
 	for i, word := range strings.Fields(cmd.ArgsUsage) {
 		word = strings.Trim(word, "[]")
-		isLockName := word == "NAME" && cmd.Name == "lock"
-		if i < len(operands) && (isLockName || slices.Contains(nameOperands, word)) {
+		if i < len(operands) && (acceptsPrintedKey(cmd.Name) || slices.Contains(nameOperands, word)) {
 			operands[i] = render.UnquoteName(operands[i])
 		}
 	}

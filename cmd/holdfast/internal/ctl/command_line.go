@@ -14,6 +14,7 @@ import (
 // commandLine builds a command for the operator to run next.
 type commandLine struct {
 	cmd   *cli.Command
+	name  string
 	words []string
 	key   []string // the positional argument, if there is one
 }
@@ -21,7 +22,7 @@ type commandLine struct {
 // newCommandLine starts a command that is sent to the same cluster as cmd. Revisions mean something else in another
 // one. The command includes no password or token.
 func newCommandLine(cmd *cli.Command, name string) *commandLine {
-	line := &commandLine{cmd: cmd, words: []string{"holdfast " + name + tlsFlags(cmd) + fileFlag(cmd, "password-file")}}
+	line := &commandLine{cmd: cmd, name: name, words: []string{"holdfast " + name + tlsFlags(cmd) + fileFlag(cmd, "password-file")}}
 	// The environment may not outlive cmd.
 	if endpoints := strings.Join(withImpliedTLS(cmd, cmd.StringSlice("endpoints")), ","); endpoints != "" {
 		line.add("endpoints", endpoints)
@@ -73,7 +74,7 @@ func (l *commandLine) keys(key string, isPrefix bool) *commandLine {
 	if isPrefix {
 		l.enable("prefix")
 	}
-	switch key = printableKey(key); {
+	switch key = cmdline.QuoteKey(l.name, key); {
 	case key == "-":
 		l.key = []string{key}
 	case strings.HasPrefix(key, "-"):

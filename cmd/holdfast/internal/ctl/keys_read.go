@@ -156,5 +156,5 @@ func writeDescendants(text *bytes.Buffer, dir client.Node, markDirs bool) {
 	}
 }
 
-// printableKey returns a key or a name in a form that cannot forge a line, and that commands accept.
+// printableKey returns a key or a name in a form that cannot forge a line.
 func printableKey(key string) string { return render.QuoteName(key) }
