@@ -88,7 +88,7 @@ func (s faultyStorage) Remove(ctx context.Context, name string) error {
 	return s.Storage.Remove(ctx, name)
 }
 
-func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
+func (s faultyStorage) Find(ctx context.Context, q backup.Query) iter.Seq2[backup.File, error] {
 	s.faults.listings.Add(1)
 	if s.faults.failsToList.Load() {
 		return func(yield func(backup.File, error) bool) { yield(backup.File{}, errors.New("injected failure")) }
@@ -97,10 +97,10 @@ func (s faultyStorage) Find(ctx context.Context, dir, suffix string, recursive b
 		<-ctx.Done()
 		time.Sleep(time.Millisecond) // like a system call, it ends after the caller has given up
 	}
-	if dir != "" && s.faults.listsLogSlowly.Load() {
+	if q.Dir != "" && s.faults.listsLogSlowly.Load() {
 		time.Sleep(time.Minute)
 	}
-	return s.Storage.Find(ctx, dir, suffix, recursive)
+	return s.Storage.Find(ctx, q)
 }
 
 func startBackedUp(t *testing.T, members int, interval time.Duration) *backedUpCluster {

@@ -245,30 +245,30 @@ func (d *Directory) Remove(_ context.Context, name string) error {
 }
 
 // Find implements Storage.
-func (d *Directory) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error] {
+func (d *Directory) Find(ctx context.Context, q Query) iter.Seq2[File, error] {
 	return func(yield func(File, error) bool) {
 		files, err := fs.Sub(d.root.FS(), d.path)
 		if err != nil {
 			yield(File{}, err)
 			return
 		}
-		start := cmp.Or(dir, ".")
+		start := cmp.Or(q.Dir, ".")
 		err = fs.WalkDir(files, start, func(name string, entry fs.DirEntry, walkErr error) error {
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
-			case name == dir && errors.Is(walkErr, fs.ErrNotExist):
+			case name == q.Dir && errors.Is(walkErr, fs.ErrNotExist):
 				return nil
 			case name == start: // an unreadable starting directory fails the whole search
 				return walkErr
 			case entry.IsDir() && entry.Name() == "lost+found":
 				return fs.SkipDir
-			case entry.IsDir() && !recursive:
-				if strings.HasSuffix(name+"/", suffix) && !yield(File{Name: name + "/"}, nil) {
+			case entry.IsDir() && !q.Recursive:
+				if q.Matches(name+"/") && !yield(File{Name: name + "/"}, nil) {
 					return fs.SkipAll
 				}
 				return fs.SkipDir
-			case walkErr == nil && (entry.IsDir() || !strings.HasSuffix(name, suffix)):
+			case walkErr == nil && (entry.IsDir() || !q.Matches(name)):
 				return nil
 			case !yield(describeFile(files, name, walkErr), nil):
 				return fs.SkipAll

@@ -23,13 +23,27 @@ type Storage interface {
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
 	// Remove removes a file. If the file does not exist, the error is nil or wraps fs.ErrNotExist.
 	Remove(ctx context.Context, name string) error
-	// Find yields the files in dir whose names end in suffix, in any order. An error ends the listing. dir is "" for the top
-	// level, and counts as empty if it does not exist. Names include dir. If recursive is true, Find searches subdirectories
-	// too. Otherwise it treats each as a file whose name ends with a slash.
-	Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[File, error]
+	// Find yields the files that match a query. An error ends the listing. The files of one directory are sorted by name, and a
+	// caller that stops early saves the requests for the rest.
+	Find(ctx context.Context, q Query) iter.Seq2[File, error]
 	// Close releases the storage's resources.
 	Close() error
 }
+
+// Query selects the results of Storage.Find.
+type Query struct {
+	// Dir is the directory to search, or "" for the top level. It counts as empty if it does not exist. Names include it.
+	Dir string
+	// Recursive includes the subdirectories. Otherwise each is treated as a file whose name ends with a slash.
+	Recursive bool
+	// Suffix is the required end of the names.
+	Suffix string
+	// After excludes the names that sort at or before it. A bucket skips them without any request.
+	After string
+}
+
+// Matches reports whether a name satisfies Suffix and After.
+func (q Query) Matches(name string) bool { return name > q.After && strings.HasSuffix(name, q.Suffix) }
 
 // File is a result of Storage.Find.
 type File struct {
@@ -48,7 +62,7 @@ var ErrTooMany = Reject("the location contains too many files to list; specify a
 
 // FindAll returns the results of Storage.Find for the top level. It returns ErrTooMany if there are more than MaxFound.
 func FindAll(ctx context.Context, storage Storage, suffix string, recursive bool) (found []File, _ error) {
-	for file, err := range storage.Find(ctx, "", suffix, recursive) {
+	for file, err := range storage.Find(ctx, Query{Suffix: suffix, Recursive: recursive}) {
 		if err != nil {
 			return found, err
 		}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
@@ -37,19 +39,35 @@ func List(ctx context.Context, storage backup.Storage) (Catalog, error) {
 
 // ListLineage is like [List] for one lineage, which may have no files.
 func ListLineage(ctx context.Context, storage backup.Storage, name string) (*Lineage, error) {
-	catalog, err := ListSnapshots(ctx, storage)
+	l, err := listSnapshotsOf(ctx, storage, name)
 	if err != nil {
 		return nil, err
 	}
-	l := cmp.Or(catalog.Find(name), &Lineage{Name: name})
 	if err := l.listLogs(ctx, storage); err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
+func listSnapshotsOf(ctx context.Context, storage backup.Storage, name string) (*Lineage, error) {
+	catalog, err := ListSnapshots(ctx, storage)
+	if err != nil {
+		return nil, err
+	}
+	return cmp.Or(catalog.Find(name), &Lineage{Name: name}), nil
+}
+
 // ListSnapshots is like [List], but omits the log files, of which a location can have many thousands.
-func ListSnapshots(ctx context.Context, storage backup.Storage) (catalog Catalog, _ error) {
+func ListSnapshots(ctx context.Context, storage backup.Storage) (Catalog, error) {
+	return listSnapshots(ctx, storage, backup.Query{})
+}
+
+// ListSnapshotsSince is like [ListSnapshots], but lists only the Regular snapshots from a time on.
+func ListSnapshotsSince(ctx context.Context, storage backup.Storage, since time.Time) (Catalog, error) {
+	return listSnapshots(ctx, storage, backup.Query{After: string(Regular) + "-" + since.UTC().Format(TimeLayout)}) // the other kinds sort first
+}
+
+func listSnapshots(ctx context.Context, storage backup.Storage, query backup.Query) (catalog Catalog, _ error) {
 	byName := map[string]*Lineage{}
 	count := 0
 	add := func(name string, snapshots ...Snapshot) {
@@ -60,7 +78,7 @@ func ListSnapshots(ctx context.Context, storage backup.Storage) (catalog Catalog
 		byName[name].Snapshots = append(byName[name].Snapshots, snapshots...)
 		count++
 	}
-	for f, err := range storage.Find(ctx, "", "", false /* recursive */) {
+	for f, err := range storage.Find(ctx, query) {
 		if err != nil {
 			return nil, err
 		}
@@ -120,23 +138,39 @@ type Lineage struct {
 	// Snapshots is sorted by log index, and Logs by the last index of each file.
 	Snapshots []Snapshot
 	Logs      []LogFile
+	// Unlisted is the highest index at which a file that Logs omits can begin. It is 0 unless [ListRecent] has set it.
+	Unlisted kernel.LogIndex
 }
 
-func (l *Lineage) listLogs(ctx context.Context, storage backup.Storage) error {
-	for f, err := range storage.Find(ctx, logDirPrefix+l.Name, logSuffix, false /* recursive */) {
+func (l *Lineage) listLogs(ctx context.Context, storage backup.Storage) (err error) {
+	l.Logs, err = ListLogs(ctx, storage, l.Name, 0, math.MaxInt64)
+	return err
+}
+
+// ListLogs lists the log files of a lineage, from the first that begins at or after the index from, up to the first that begins
+// after the index to. They are sorted like [Lineage.Logs], and the errors are those of [List].
+func ListLogs(ctx context.Context, storage backup.Storage, lineage string, from, to kernel.LogIndex) (logs []LogFile, _ error) {
+	query := backup.Query{Dir: logDirPrefix + lineage, Suffix: logSuffix}
+	if from > 0 {
+		query.After = logNamePrefix(lineage, from)
+	}
+	for f, err := range storage.Find(ctx, query) {
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if len(l.Logs) == maxLogFiles {
-			return backup.ErrTooMany
+		if len(logs) == maxLogFiles {
+			return nil, backup.ErrTooMany
 		}
-		if file, ok := parseLogFile(f.Name, l.Name); ok && !errors.Is(f.Err, fs.ErrNotExist) {
+		if file, ok := parseLogFile(f.Name, lineage); ok && !errors.Is(f.Err, fs.ErrNotExist) {
 			file.Bytes = f.Size
-			l.Logs = append(l.Logs, file)
+			logs = append(logs, file)
+			if file.First > to {
+				break
+			}
 		}
 	}
-	slices.SortFunc(l.Logs, compareLogs)
-	return nil
+	slices.SortFunc(logs, compareLogs)
+	return logs, nil
 }
 
 func compareLogs(a, b LogFile) int {

@@ -108,8 +108,13 @@ type LogFile struct {
 
 // Name returns the name of the file, relative to the location. The indices are padded, so that names sort in log order.
 func (f LogFile) Name() string {
-	return fmt.Sprintf("%s%s/%012d-%012d-r%d-%s%s",
-		logDirPrefix, f.Lineage, f.First, f.Last.Index, f.Last.Revision, f.Last.Time.Format(TimeLayout), logSuffix)
+	return fmt.Sprintf("%s-%012d-r%d-%s%s",
+		logNamePrefix(f.Lineage, f.First), f.Last.Index, f.Last.Revision, f.Last.Time.Format(TimeLayout), logSuffix)
+}
+
+// logNamePrefix returns the beginning of the names of the log files that begin at an index.
+func logNamePrefix(lineage string, first kernel.LogIndex) string {
+	return fmt.Sprintf("%s%s/%012d", logDirPrefix, lineage, first)
 }
 
 // parseLogFile parses the name of a log file of a lineage. It returns false for any other name.

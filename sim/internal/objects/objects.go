@@ -171,9 +171,9 @@ func (c *Client) Remove(ctx context.Context, name string) error {
 }
 
 // Find implements backup.Storage.
-func (c *Client) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
+func (c *Client) Find(ctx context.Context, q backup.Query) iter.Seq2[backup.File, error] {
 	return func(yield func(backup.File, error) bool) {
-		prefix := strings.TrimPrefix(dir+"/", "/")
+		prefix := strings.TrimPrefix(q.Dir+"/", "/")
 		lines, err := c.call(ctx, List, prefix, nil)
 		if err != nil {
 			yield(backup.File{}, err)
@@ -184,10 +184,10 @@ func (c *Client) Find(ctx context.Context, dir, suffix string, recursive bool) i
 			name, size, _ := strings.Cut(strings.TrimSpace(line), " ")
 			f := backup.File{Name: name}
 			f.Size, _ = strconv.ParseInt(size, 10, 64) // cannot fail: Serve wrote it
-			if subdir, _, nested := strings.Cut(name[len(prefix):], "/"); nested && !recursive {
+			if subdir, _, nested := strings.Cut(name[len(prefix):], "/"); nested && !q.Recursive {
 				f = backup.File{Name: prefix + subdir + "/"}
 			}
-			if f.Name != previous && strings.HasSuffix(f.Name, suffix) && !yield(f, nil) {
+			if f.Name != previous && q.Matches(f.Name) && !yield(f, nil) {
 				return
 			}
 			previous = f.Name

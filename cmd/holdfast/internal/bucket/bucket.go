@@ -2,25 +2,28 @@ package bucket
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/tls"
 	"encoding/base64"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"iter"
 	"net/http"
+	"net/url"
+	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"holdfast/node/backup"
 
-	"github.com/minio/minio-go/v7"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
 const (
@@ -33,17 +36,21 @@ const (
 	// settleTimeout bounds the check for whether a failed upload actually succeeded. It allows for stalled attempts.
 	settleTimeout = 3 * stallTimeout
 	// writerKey is the metadata key that identifies which upload created an object.
-	writerKey = "Holdfast-Writer"
+	writerKey = "holdfast-writer"
 )
+
+// bucketName excludes ARNs, with which the client of a table backup could select the host that receives the credentials.
+var bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
 
 // storage implements backup.Storage for the objects under a prefix in a bucket.
 type storage struct {
-	redactor
-	client    minio.Core
-	transport *http.Transport
-	bucket    string
-	prefix    string // empty, or ends with a slash
-	partBytes int64
+	client      *s3.Client
+	credentials *recordingProvider
+	region      atomic.Pointer[string] // see send
+	transport   *http.Transport
+	bucket      string
+	prefix      string // empty, or ends with a slash
+	partBytes   int64
 	// buffer holds the part that is being uploaded.
 	buffer bytes.Buffer
 	// unconditional is set once the service has rejected a conditional request as unsupported.
@@ -76,33 +83,36 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 	// The upload may have succeeded even though its response was lost.
 	err = s.resolveUpload(ctx, key, writer, uploadErr)
 	if errors.Is(err, fs.ErrExist) {
-		return s.storageError(uploadErr) // the previous object was not replaced
+		return uploadErr // the previous object was not replaced
 	}
 	return err
 }
 
 // open returns the storage for a path in a bucket. It connects to the service with dial.
 func (secret Secret) open(ctx context.Context, bucket, path string, dial dialFunc) (*storage, error) {
-	settings, err := readSettings()
+	if !bucketName.MatchString(bucket) {
+		return nil, errors.New("invalid bucket name")
+	}
+	credentials, err := secret.credentials()
 	if err != nil {
 		return nil, err
 	}
-	creds, secretValues, err := secret.credentials(ctx, settings)
+	cfg, style, err := loadConfig(ctx, credentials)
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{redactor: secretValues, transport: newTransport(dial), bucket: bucket, partBytes: defaultPartBytes}
-	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
-	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
-		Creds:        creds,
-		Secure:       settings.endpoint.Scheme == "https",
-		Transport:    retryTransport{Transport: s.transport},
-		MaxRetries:   maxAttempts,
-		Region:       settings.region,
-		BucketLookup: settings.lookup,
-	})
-	if err != nil {
+	cache, ok := cfg.Credentials.(*aws.CredentialsCache)
+	if !ok {
+		cache = aws.NewCredentialsCache(cfg.Credentials)
+	}
+	s := &storage{credentials: &recordingProvider{CredentialsCache: cache}, transport: newTransport(dial), bucket: bucket, partBytes: defaultPartBytes}
+	s.region.Store(&cfg.Region)
+	cfg.Credentials = s.credentials
+	if s.client, err = newClient(ctx, cfg, style, s.transport); err != nil {
 		return nil, err
+	}
+	if _, err := s.credentials.Retrieve(ctx); err != nil {
+		return nil, fmt.Errorf("credentials: not found (%w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", err)
 	}
 	if path != "" {
 		s.prefix = path + "/"
@@ -138,13 +148,18 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	return s.resolveUpload(ctx, name, writer, err)
 }
 
+func (s *storage) head(ctx context.Context, name string) (*s3.HeadObjectOutput, error) {
+	return send(ctx, s, func(o option) (*s3.HeadObjectOutput, error) {
+		return s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &s.bucket, Key: new(s.prefix + name)}, o)
+	})
+}
+
 // checkAbsent returns fs.ErrExist if the named object exists.
 func (s *storage) checkAbsent(ctx context.Context, name string) error {
-	_, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+	_, err := s.head(ctx, name)
 	if err == nil {
 		return fs.ErrExist
 	}
-	err = s.storageError(err)
 	// S3 returns a permission error for a missing object if the bucket cannot be listed.
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return nil
@@ -157,22 +172,21 @@ func (s *storage) checkAbsent(ctx context.Context, name string) error {
 func (s *storage) resolveUpload(ctx context.Context, name, writer string, uploadErr error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
-	info, statErr := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+	info, statErr := s.head(ctx, name)
 	switch {
-	case statErr == nil && info.UserMetadata[writerKey] == writer:
+	case statErr == nil && info.Metadata[writerKey] == writer:
 		return nil
 	case statErr == nil:
-		return fmt.Errorf("%w: %w", fs.ErrExist, s.redact(uploadErr))
-	case errors.Is(s.storageError(statErr), fs.ErrNotExist) || errors.Is(s.storageError(uploadErr), fs.ErrPermission):
-		return s.storageError(uploadErr)
+		return fmt.Errorf("%w: %w", fs.ErrExist, uploadErr)
+	case errors.Is(statErr, fs.ErrNotExist) || errors.Is(uploadErr, fs.ErrPermission):
+		return uploadErr
 	}
-	return fmt.Errorf("%w; cannot determine whether the object was written: %w",
-		s.storageError(uploadErr), s.storageError(statErr))
+	return fmt.Errorf("%w; cannot determine whether the object was written: %w", uploadErr, statErr)
 }
 
 // Open implements backup.Storage.
 func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	o := &object{redactor: s.redactor, ctx: ctx, client: s.client, bucket: s.bucket, key: s.prefix + name}
+	o := &object{ctx: ctx, storage: s, key: s.prefix + name}
 	if err := o.requestRemainder(); err != nil {
 		return nil, err
 	}
@@ -181,30 +195,69 @@ func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) 
 
 // Remove implements backup.Storage.
 func (s *storage) Remove(ctx context.Context, name string) error {
-	return s.storageError(s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
+	_, err := send(ctx, s, func(o option) (*s3.DeleteObjectOutput, error) {
+		return s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: new(s.prefix + name)}, o)
+	})
+	return err
 }
 
 // Find implements backup.Storage.
-func (s *storage) Find(ctx context.Context, dir, suffix string, recursive bool) iter.Seq2[backup.File, error] {
-	options := minio.ListObjectsOptions{Prefix: s.prefix, Recursive: recursive}
-	if dir != "" {
-		options.Prefix += dir + "/"
-	}
+func (s *storage) Find(ctx context.Context, q backup.Query) iter.Seq2[backup.File, error] {
 	return func(yield func(backup.File, error) bool) {
-		for entry := range s.client.ListObjectsIter(ctx, s.bucket, options) {
-			if entry.Err != nil {
-				yield(backup.File{}, s.storageError(entry.Err))
-				return
-			}
-			file := backup.File{Name: strings.TrimPrefix(entry.Key, s.prefix), Size: entry.Size, Modified: entry.LastModified}
-			if strings.HasSuffix(file.Name, suffix) && !yield(file, nil) {
-				return
-			}
+		// XML cannot represent all names, so request them encoded.
+		input := s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: new(s.prefix), EncodingType: types.EncodingTypeUrl}
+		if q.Dir != "" {
+			*input.Prefix += q.Dir + "/"
 		}
-		if err := context.Cause(ctx); err != nil { // the iterator stops without an error when ctx is canceled
-			yield(backup.File{}, err)
+		if q.After != "" {
+			input.StartAfter = new(s.prefix + q.After)
+		}
+		if !q.Recursive {
+			input.Delimiter = new("/")
+		}
+		for {
+			files, next, err := s.listPage(ctx, input)
+			if err != nil {
+				yield(backup.File{}, err)
+				return
+			}
+			for _, file := range files {
+				if q.Matches(file.Name) && !yield(file, nil) {
+					return
+				}
+			}
+			if input.ContinuationToken = next; next == nil {
+				return
+			}
 		}
 	}
+}
+
+// listPage returns one page of a listing, and the token for the next page, if there is one.
+func (s *storage) listPage(ctx context.Context, input s3.ListObjectsV2Input) (files []backup.File, next *string, _ error) {
+	page, err := send(ctx, s, func(o option) (*s3.ListObjectsV2Output, error) { return s.client.ListObjectsV2(ctx, &input, o) })
+	if err != nil {
+		return nil, nil, err
+	}
+	if aws.ToBool(page.IsTruncated) {
+		next = page.NextContinuationToken
+		if token := aws.ToString(next); token == "" || token == aws.ToString(input.ContinuationToken) {
+			return nil, nil, errors.New("the listing is truncated, but has no new continuation token; the service must support ListObjectsV2")
+		}
+	}
+	for _, dir := range page.CommonPrefixes {
+		page.Contents = append(page.Contents, types.Object{Key: dir.Prefix})
+	}
+	for _, entry := range page.Contents {
+		key := aws.ToString(entry.Key)
+		if page.EncodingType == types.EncodingTypeUrl {
+			if key, err = url.QueryUnescape(key); err != nil {
+				return nil, nil, fmt.Errorf("the listing has an invalid name: %w", err)
+			}
+		}
+		files = append(files, backup.File{Name: strings.TrimPrefix(key, s.prefix), Size: aws.ToInt64(entry.Size), Modified: aws.ToTime(entry.LastModified)})
+	}
+	return files, next, nil
 }
 
 // Close implements backup.Storage.
@@ -215,123 +268,111 @@ func (s *storage) Close() error {
 
 // upload uploads a file, using a multipart upload if it exceeds one part. Unless replace is set, the request that
 // creates the object is conditional.
-//
-// Bodies are sent unencoded, with their checksums in headers. Several services reject or corrupt the aws-chunked
-// encoding and the checksum trailers that the library's own upload uses.
 func (s *storage) upload(ctx context.Context, name, writer string, replace bool, r io.Reader) error {
 	key := s.prefix + name
-	options := minio.PutObjectOptions{UserMetadata: map[string]string{writerKey: writer}, DisableContentSha256: true}
+	metadata := map[string]string{writerKey: writer}
 	first, err := s.readPart(r)
 	if err != nil {
 		return err
 	}
-	if first.Size() < s.partBytes {
-		return s.sendIfAbsent(options, replace, func(o minio.PutObjectOptions) error {
-			body := io.NewSectionReader(first, 0, first.Size()) // unread, in case this is a retry
-			_, err := s.client.PutObject(ctx, s.bucket, key, body, first.Size(), first.md5, first.sha256, o)
-			return err
+	if int64(len(first)) < s.partBytes {
+		return s.sendIfAbsent(ctx, replace, func(condition *string, o option) (any, error) {
+			return s.client.PutObject(ctx, &s3.PutObjectInput{
+				Bucket: &s.bucket, Key: &key, Metadata: metadata, IfNoneMatch: condition, Body: bytes.NewReader(first), ContentMD5: contentMD5(first),
+			}, o)
 		})
 	}
 
-	uploadID, err := s.client.NewMultipartUpload(ctx, s.bucket, key, options)
+	created, err := send(ctx, s, func(o option) (*s3.CreateMultipartUploadOutput, error) {
+		return s.client.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &s.bucket, Key: &key, Metadata: metadata}, o)
+	})
 	if err != nil {
 		return err
 	}
-	parts, err := s.uploadParts(ctx, key, uploadID, first, r)
+	parts, err := s.uploadParts(ctx, key, created.UploadId, first, r)
 	if err == nil {
-		err = s.sendIfAbsent(minio.PutObjectOptions{}, replace, func(o minio.PutObjectOptions) error {
-			_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, key, uploadID, parts, o)
-			return err
+		err = s.sendIfAbsent(ctx, replace, func(condition *string, o option) (any, error) {
+			return s.client.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{
+				Bucket: &s.bucket, Key: &key, UploadId: created.UploadId, IfNoneMatch: condition, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts},
+			}, o)
 		})
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
 		defer cancel()
-		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, uploadID) // best effort; leftover parts are not visible
+		_, _ = send(ctx, s, func(o option) (any, error) { // best effort; leftover parts are not visible
+			return s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &s.bucket, Key: &key, UploadId: created.UploadId}, o)
+		})
 	}
 	return err
 }
 
-// uploadParts sends first and the contents of rest as the parts of a multipart upload.
-func (s *storage) uploadParts(
-	ctx context.Context, key, uploadID string, first part, rest io.Reader,
-) ([]minio.CompletePart, error) {
-	var parts []minio.CompletePart
-	next := first
-	for next.Size() > 0 {
-		number := len(parts) + 1
-		options := minio.PutObjectPartOptions{Md5Base64: next.md5, Sha256Hex: next.sha256, DisableContentSha256: true}
-		sent, err := s.client.PutObjectPart(ctx, s.bucket, key, uploadID, number, next, next.Size(), options)
+// uploadParts sends part and the contents of rest as the parts of a multipart upload.
+func (s *storage) uploadParts(ctx context.Context, key string, uploadID *string, part []byte, rest io.Reader) (parts []types.CompletedPart, _ error) {
+	for len(part) > 0 {
+		number := new(int32(len(parts) + 1))
+		sent, err := send(ctx, s, func(o option) (*s3.UploadPartOutput, error) {
+			return s.client.UploadPart(ctx, &s3.UploadPartInput{
+				Bucket: &s.bucket, Key: &key, UploadId: uploadID, PartNumber: number, Body: bytes.NewReader(part), ContentMD5: contentMD5(part),
+			}, o)
+		})
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, minio.CompletePart{PartNumber: number, ETag: sent.ETag})
-
-		next, err = s.readPart(rest)
-		if err != nil {
+		parts = append(parts, types.CompletedPart{PartNumber: number, ETag: sent.ETag})
+		if part, err = s.readPart(rest); err != nil {
 			return nil, err
 		}
 	}
 	return parts, nil
 }
 
-// sendIfAbsent calls send with an If-None-Match header, unless replace is set. If the service does not support the
-// header, it retries without it, and omits it from later requests.
-func (s *storage) sendIfAbsent(plain minio.PutObjectOptions, replace bool, send func(minio.PutObjectOptions) error) error {
+// sendIfAbsent sends a request with a value for the If-None-Match header, unless replace is set. If the service does not support
+// the header, it retries without it, and omits it from later requests.
+func (s *storage) sendIfAbsent(ctx context.Context, replace bool, request func(condition *string, o option) (any, error)) error {
 	if !replace && !s.unconditional {
-		conditional := plain
-		conditional.SetMatchETagExcept("*")
-		err := send(conditional)
-		// Services report an unsupported header with status 501, or with status 400 and various error codes.
-		unsupported := minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented || isUnsupported(err)
-		if !unsupported {
+		if _, err := send(ctx, s, func(o option) (any, error) { return request(new("*"), o) }); !isUnsupported(err) {
 			return err
 		}
 		s.unconditional = true
 	}
-	return send(plain)
+	_, err := send(ctx, s, func(o option) (any, error) { return request(nil, o) })
+	return err
 }
 
 // isUnsupported reports whether err is one of the errors with which services reject an unsupported header.
 func isUnsupported(err error) bool {
-	switch minio.ToErrorResponse(err).Code {
-	case minio.NotImplemented, minio.InvalidArgument, "InvalidRequest", "UnsupportedHeader":
+	status, code, _ := responseOf(err)
+	switch code {
+	case "NotImplemented", "InvalidArgument", "InvalidRequest", "UnsupportedHeader":
 		return true
 	}
-	return false
-}
-
-// part is the body of one request, with its checksums in the encoding that S3 expects.
-type part struct {
-	*bytes.Reader
-	md5, sha256 string
+	return status == http.StatusNotImplemented
 }
 
 // readPart reads up to partBytes. The result is valid until the next call.
-func (s *storage) readPart(r io.Reader) (part, error) {
+func (s *storage) readPart(r io.Reader) ([]byte, error) {
 	s.buffer.Reset()
 	if _, err := io.CopyN(&s.buffer, r, s.partBytes); err != nil && !errors.Is(err, io.EOF) {
-		return part{}, err
+		return nil, err
 	}
-	md5Sum := md5.Sum(s.buffer.Bytes())
-	sha256Sum := sha256.Sum256(s.buffer.Bytes())
-	return part{
-		Reader: bytes.NewReader(s.buffer.Bytes()),
-		md5:    base64.StdEncoding.EncodeToString(md5Sum[:]),
-		sha256: hex.EncodeToString(sha256Sum[:]),
-	}, nil
+	return s.buffer.Bytes(), nil
+}
+
+// contentMD5 returns the checksum that all services accept, and that a bucket with Object Lock requires.
+func contentMD5(body []byte) *string {
+	sum := md5.Sum(body)
+	return new(base64.StdEncoding.EncodeToString(sum[:]))
 }
 
 // object reads an S3 object, and resumes on a new connection if the download is interrupted.
 type object struct {
-	redactor
-	ctx    context.Context
-	client minio.Core
-	bucket string
-	key    string
+	ctx     context.Context
+	storage *storage
+	key     string
 
-	etag  string
-	size  int64
+	etag  *string
+	size  int64         // -1 if it is unknown
 	at    int64         // offset of the next byte to read
 	tries int           // consecutive attempts without progress
 	body  io.ReadCloser // nil after an error
@@ -339,23 +380,23 @@ type object struct {
 
 // requestRemainder requests the remainder of the object.
 func (o *object) requestRemainder() error {
-	var options minio.GetObjectOptions
-	resuming := o.etag != ""
-	if resuming {
-		// The ETag makes the request fail if the object has been replaced in the meantime.
-		if err := errors.Join(options.SetRange(o.at, 0), options.SetMatchETag(o.etag)); err != nil {
-			return err
-		}
+	s := o.storage
+	// The ETag makes the request fail if the object has been replaced in the meantime.
+	input := &s3.GetObjectInput{Bucket: &s.bucket, Key: &o.key, IfMatch: o.etag}
+	if o.at > 0 {
+		input.Range = new(fmt.Sprintf("bytes=%d-", o.at))
 	}
-	body, info, _, err := o.client.GetObject(o.ctx, o.bucket, o.key, options)
+	got, err := send(o.ctx, s, func(opt option) (*s3.GetObjectOutput, error) { return s.client.GetObject(o.ctx, input, opt) })
 	if err != nil {
-		return o.storageError(err)
+		return err
 	}
-	o.body = body
-	if !resuming {
-		o.etag = info.ETag
-		o.size = info.Size
+	if o.at == 0 {
+		o.etag = got.ETag
+		o.size = *cmp.Or(got.ContentLength, new(int64(-1)))
+	} else if got.ContentRange == nil {
+		return errors.Join(errors.New("the download was interrupted, and the service cannot resume it"), got.Body.Close())
 	}
+	o.body = got.Body
 	return nil
 }
 

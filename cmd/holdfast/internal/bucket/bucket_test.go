@@ -3,6 +3,7 @@ package bucket
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +13,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,6 +39,7 @@ var fromEnvironment = Secret(Environment)
 // service is an S3 service behind a fault-injecting proxy.
 type service struct {
 	host    transporttest.Host
+	addr    string // receives all connections, whatever their host
 	secret  Secret // provides the credentials for Open
 	backend *s3mem.Backend
 	next    http.Handler
@@ -86,12 +88,19 @@ func newService(t *testing.T) *service {
 	s.next = gofakes3.New(s.backend).Server()
 	server := s.newServer(t)
 	server.Start()
+	s.addr = server.Listener.Addr().String()
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL":      server.URL,
-		"AWS_ENDPOINT_URL_S3":   "",
-		"AWS_REGION":            "us-east-1",
-		"AWS_ACCESS_KEY_ID":     "id",
-		"AWS_SECRET_ACCESS_KEY": "secret",
+		"HOME":                      t.TempDir(),
+		"AWS_EC2_METADATA_DISABLED": "true",
+		"AWS_ENDPOINT_URL":          server.URL,
+		"AWS_REGION":                "us-east-1",
+		"AWS_ACCESS_KEY_ID":         "id",
+		"AWS_SECRET_ACCESS_KEY":     "secret",
 	} {
 		t.Setenv(name, value)
 	}
@@ -115,12 +124,14 @@ const partBytes = 4 * transporttest.BufferSize
 
 // Open is like [Secret.Open], but uses the in-memory network and small parts.
 func (s *service) Open(ctx context.Context, bucket, path string) (backup.Storage, error) {
-	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return s.host.Dial(ctx, addr) }
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return s.host.Dial(ctx, s.addr) }
 	st, err := s.secret.open(ctx, bucket, path, dial)
 	if err != nil {
 		return nil, err
 	}
 	st.partBytes = partBytes
+	st.transport.Proxy = nil
+	st.transport.TLSClientConfig.ServerName = "example.com" // as in the certificate of httptest
 	return st, nil
 }
 
@@ -142,8 +153,12 @@ func writing(content []byte) func(io.Writer) error {
 
 // Faults that the service can inject into a request.
 func internalError(w http.ResponseWriter) {
-	w.WriteHeader(http.StatusInternalServerError)
-	_, _ = io.WriteString(w, `<Error><Code>InternalError</Code></Error>`)
+	writeError(w, http.StatusInternalServerError, "<Code>InternalError</Code>")
+}
+
+func writeError(w http.ResponseWriter, status int, elements string) {
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, "<Error>"+elements+"</Error>")
 }
 
 // dropResponse executes the request, then closes the connection without responding.
@@ -417,26 +432,74 @@ func TestUploadMayTakeLongerThanStallTimeout(t *testing.T) {
 	})
 }
 
-func TestWebIdentityUsesConfiguredEndpoint(t *testing.T) {
-	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "token", r.FormValue("WebIdentityToken"))
-		_, err := io.WriteString(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
-<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>temporary</AccessKeyId></Credentials></AssumeRoleWithWebIdentityResult>
-</AssumeRoleWithWebIdentityResponse>`)
-		assert.NoError(t, err)
-	}))
-	defer sts.Close()
-	token := filepath.Join(t.TempDir(), "token")
-	require.NoError(t, os.WriteFile(token, []byte("token"), 0o600))
-	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", token)
-	t.Setenv("AWS_ENDPOINT_URL_STS", sts.URL)
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", token+".missing")
-	t.Setenv("AWS_PROFILE", "")
-	s, err := readSettings()
-	require.NoError(t, err)
-	role, err := ambientCredentials(t.Context(), s)
-	require.NoError(t, err)
-	keys, err := role.GetWithContext(nil)
-	require.NoError(t, err)
-	assert.Equal(t, "temporary", keys.AccessKeyID)
+func TestConflictOfConditionalWriteIsRetried(t *testing.T) {
+	for _, size := range []int{1, partBytes + 1} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			var conflicts atomic.Int32
+			s.setFault(func(w http.ResponseWriter, r *http.Request, number int) bool {
+				if r.Header.Get("If-None-Match") != "*" || number > 1 {
+					return false
+				}
+				conflicts.Add(1)
+				writeError(w, http.StatusConflict, "<Code>ConditionalRequestConflict</Code>")
+				return true
+			})
+			require.NoError(t, s.mustOpen(t, "").Create(t.Context(), "f", writing(make([]byte, size))))
+			assert.EqualValues(t, 1, conflicts.Load())
+			assert.Equal(t, []string{"f"}, s.names(t))
+		})
+	}
+}
+
+// Bodies have a signature and the checksum that Object Lock requires, and requests have nothing that other services reject.
+func TestRequestsAreWhatAllServicesAccept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		s.useTLS(t)
+		var uploads atomic.Int32
+		s.setFault(func(_ http.ResponseWriter, r *http.Request, _ int) bool {
+			for name := range r.Header {
+				assert.NotRegexp(t, "Checksum|Trailer|Encoding|Expect", name)
+			}
+			if r.Method == http.MethodPut {
+				uploads.Add(1)
+				body, err := io.ReadAll(r.Body)
+				assert.NoError(t, err)
+				assert.Equal(t, *contentMD5(body), r.Header.Get("Content-Md5"))
+				assert.Equal(t, fmt.Sprintf("%x", sha256.Sum256(body)), r.Header.Get("X-Amz-Content-Sha256"))
+				r.Body = io.NopCloser(bytes.NewReader(body))
+			}
+			return false
+		})
+		s.useAllRequests(t, func() backup.Storage { return s.mustOpen(t, "") })
+		assert.EqualValues(t, 3, uploads.Load())
+	})
+}
+
+// useAllRequests stores, lists, reads and removes a small and a large file. It calls open for each step.
+func (s *service) useAllRequests(t *testing.T, open func() backup.Storage) {
+	for _, size := range []int{1, partBytes + 1} {
+		const name = "a b+c%20&.snap"
+		content := strings.Repeat("x", size)
+		require.NoError(t, open().Create(t.Context(), name, writing([]byte(content))))
+		found, err := backup.FindAll(t.Context(), open(), "", false)
+		require.NoError(t, err)
+		require.Len(t, found, 1)
+		got, err := readObject(t, open(), found[0].Name)
+		require.NoError(t, err)
+		require.Equal(t, content, got)
+		require.NoError(t, open().Remove(t.Context(), name))
+		require.Empty(t, s.names(t))
+	}
+}
+
+func TestBucketNameCannotSelectEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locations := backup.Locations{S3: newService(t)}
+		for _, location := range []string{"s3://arn:aws:s3:us-east-1:123456789012:accesspoint:1/x", "s3://host:9000/x", "s3://../x"} {
+			_, err := locations.Open(t.Context(), location, "")
+			assert.ErrorContains(t, err, "invalid", location)
+		}
+	})
 }

@@ -21,6 +21,11 @@ func isSingleUpload(r *http.Request) bool {
 	return r.Method == http.MethodPut && !r.URL.Query().Has("uploadId")
 }
 
+// isCompletion reports whether a request completes a multipart upload.
+func isCompletion(r *http.Request) bool {
+	return r.Method == http.MethodPost && r.URL.Query().Has("uploadId")
+}
+
 // isObjectContent reports whether a response is a download that is too large to be an error document. Such a document has no
 // Content-Length if its status was sent early, so this buffers the beginning of the body.
 func isObjectContent(r *http.Request, response *http.Response) bool {
@@ -36,12 +41,17 @@ func isObjectContent(r *http.Request, response *http.Response) bool {
 	return err == nil
 }
 
-// checkSuccess checks the content of a response that has status 200. S3 sends that status before it knows the result, and a
-// proxy may send it with its own page. The minio library would take either for an empty listing or a completed write.
+// checkResponse checks the content of a response that has status 200. S3 sends that status before it knows the result, and a
+// proxy may send it with its own page. The SDK would take either for a download, an empty listing or a completed write.
 //
-// An error document gets status 500, so that the library retries the request and reports the service's message.
-func checkSuccess(r *http.Request, response *http.Response, content []byte) error {
+// An error document gets status 500, so that the SDK retries the request and reports the service's message. The SDK drops the
+// region in an error document, so that is copied to the header.
+func checkResponse(r *http.Request, response *http.Response, content []byte) error {
 	if response.StatusCode != http.StatusOK {
+		var document struct{ Region string }
+		if xml.Unmarshal(content, &document) == nil && response.Header.Get(regionHeader) == "" {
+			response.Header.Set(regionHeader, document.Region)
+		}
 		return nil
 	}
 	switch root := rootElement(content); {
@@ -49,7 +59,8 @@ func checkSuccess(r *http.Request, response *http.Response, content []byte) erro
 		response.StatusCode = http.StatusInternalServerError
 	case isListing(r) && !strings.HasPrefix(root, "List"): // services differ in the rest of the name
 		return fmt.Errorf("the response is not a listing of objects, but begins with %.40q", content)
-	case isSingleUpload(r) && len(content) > 0: // resolveUpload then checks whether the object exists
+	case isSingleUpload(r) && len(content) > 0, isCompletion(r) && !strings.HasPrefix(root, "Complete"):
+		// resolveUpload then checks whether the object exists.
 		return fmt.Errorf("the response does not confirm the upload, but begins with %.40q", content)
 	}
 	return nil

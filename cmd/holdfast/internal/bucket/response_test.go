@@ -125,6 +125,64 @@ func TestPageInResponseToUploadIsNoSuccess(t *testing.T) {
 	}
 }
 
+func TestPageInResponseToCompletionIsNoSuccess(t *testing.T) {
+	for _, page := range []string{"<html><body>Sign in to continue</body></html>", "  ", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			s.setFault(respondWith(page, math.MaxInt, isCompletion))
+			require.ErrorContains(t, s.mustOpen(t, "").Create(t.Context(), "new", writing(make([]byte, partBytes+1))), "does not confirm")
+		})
+	}
+}
+
+func TestIncompleteListingFails(t *testing.T) {
+	const first = "<ListBucketResult><Contents><Key>a</Key></Contents>"
+	for _, body := range []string{
+		first,
+		first + "<Contents><Key>b",
+		first + "<IsTruncated>true</IsTruncated></ListBucketResult>",
+		first + "<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken></ListBucketResult>",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newService(t)
+			s.setFault(respondWith(body, math.MaxInt, isListing))
+			_, err := backup.FindAll(t.Context(), s.mustOpen(t, ""), "", false)
+			require.Error(t, err, body)
+		})
+	}
+}
+
+// This service ignores start-after, and encodes the names.
+func TestListingStartsAfterName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		s.setFault(respondWith(`<ListBucketResult><EncodingType>url</EncodingType>
+<Contents><Key>p/d/1</Key></Contents><Contents><Key>p%2Fd/2+%2B</Key><Size>7</Size></Contents></ListBucketResult>`,
+			1, func(r *http.Request) bool { return r.URL.Query().Get("start-after") == "p/d/1" }))
+		var found []backup.File
+		for file, err := range s.mustOpen(t, "p").Find(t.Context(), backup.Query{Dir: "d", After: "d/1"}) {
+			require.NoError(t, err)
+			found = append(found, file)
+		}
+		require.Equal(t, []backup.File{{Name: "d/2 +", Size: 7}}, found)
+	})
+}
+
+func TestDownloadFailsIfServiceIgnoresRange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newService(t)
+		st := s.mustOpen(t, "")
+		require.NoError(t, st.Create(t.Context(), "f", writing(make([]byte, partBytes-1))))
+		s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
+			r.Header.Del("Range")
+			s.next.ServeHTTP(&cutWriter{ResponseWriter: w, left: 3 * partBytes / 5}, r)
+			return true
+		})
+		_, err := readObject(t, st, "f")
+		require.ErrorContains(t, err, "cannot resume")
+	})
+}
+
 func TestUploadSucceedsIfServiceAddsBody(t *testing.T) {
 	for _, size := range []int{1, partBytes + 1} {
 		synctest.Test(t, func(t *testing.T) {

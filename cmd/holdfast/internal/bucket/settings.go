@@ -2,127 +2,139 @@ package bucket
 
 import (
 	"cmp"
-	"crypto/x509"
+	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
-	"strings"
+	"regexp"
+	"time"
 
-	"github.com/minio/minio-go/v7"
-	"gopkg.in/ini.v1"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 )
 
-const amazon = "https://s3.amazonaws.com"
+// virtualHosted matches the explicit endpoints that need the bucket in the host name. All others get it in the path.
+var virtualHosted = regexp.MustCompile(`^s3[.-](.*\.)?amazonaws\.com(\.cn)?$|\.aliyuncs\.com$`)
 
-// settings holds the AWS settings, other than credentials, from the environment and the configuration file.
-type settings struct {
-	endpoint    *url.URL
-	stsEndpoint string // exchanges a web identity for credentials; "" means AWS
-	region      string
-	lookup      minio.BucketLookupType
-	rootCAs     *x509.CertPool // nil means the system's CAs
-	roleARN     string         // the profile's role_arn
+// loadConfig reads the AWS settings, and returns them with the profile's addressing_style.
+func loadConfig(ctx context.Context, options ...func(*config.LoadOptions) error) (_ aws.Config, style string, err error) {
+	configFile, err := openSharedFile("AWS_CONFIG_FILE", config.DefaultSharedConfigFilename())
+	if err != nil {
+		return aws.Config{}, "", err
+	}
+	defer func() { err = errors.Join(err, configFile.close()) }()
+	credentialsFile, err := openSharedFile("AWS_SHARED_CREDENTIALS_FILE", config.DefaultSharedCredentialsFilename())
+	if err != nil {
+		return aws.Config{}, "", err
+	}
+	defer func() { err = errors.Join(err, credentialsFile.close()) }()
+
+	// This client only obtains credentials, and is never closed.
+	client := awshttp.NewBuildableClient().WithTimeout(stallTimeout).
+		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
+	cfg, err := config.LoadDefaultConfig(ctx, append(options,
+		config.WithSharedConfigFiles([]string{configFile.path}),
+		config.WithSharedCredentialsFiles([]string{credentialsFile.path}),
+		config.WithDefaultRegion("us-east-1"),
+		config.WithHTTPClient(client),
+		config.WithLogger(logging.Nop{}))...)
+	profile := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"))
+	if err == nil && profile != "" && sharedConfig(cfg).Profile == "" { // the SDK checks only AWS_PROFILE
+		err = config.SharedConfigProfileNotExistError{Profile: profile}
+	}
+	profile = cmp.Or(profile, "default")
+	if err != nil {
+		return cfg, "", fmt.Errorf("AWS profile %s: %w; check the AWS variables and configuration files", profile, err)
+	}
+	return cfg, configFile.addressingStyle(profile), nil
 }
 
-// readSettings reads the AWS settings. Environment variables take precedence over the profile.
-func readSettings() (s settings, err error) {
-	file, fileName, err := loadConfigFile()
-	if err != nil {
-		return s, err
+// sharedConfig returns the selected profile, which is zero if it does not exist.
+func sharedConfig(cfg aws.Config) config.SharedConfig {
+	for _, source := range cfg.ConfigSources {
+		if shared, ok := source.(config.SharedConfig); ok {
+			return shared
+		}
 	}
-	profile := file.Section("profile " + profileName())
-	if profileName() == "default" && len(profile.Keys()) == 0 {
-		profile = file.Section("default")
-	}
-	fromProfile := func(key string) string { return profile.Key(key).String() }
-	s.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), fromProfile("region"))
-	s.roleARN = fromProfile("role_arn")
+	return config.SharedConfig{}
+}
+
+// explicitEndpoint returns the configured endpoint of S3, or nil for AWS's own. Unlike the SDK, it ignores empty variables.
+func explicitEndpoint(ctx context.Context, cfg aws.Config) (*url.URL, error) {
+	profile := sharedConfig(cfg)
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
-		s3Setting(file.Section("services "+fromProfile("services")), "endpoint_url"), fromProfile("endpoint_url"), amazon)
-	ignoreEndpoint := cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
-		fromProfile("ignore_configured_endpoint_urls"))
-	if strings.EqualFold(ignoreEndpoint, "true") {
-		endpoint = amazon
-	} else {
-		s.stsEndpoint = os.Getenv("AWS_ENDPOINT_URL_STS")
+		profile.Services.ServiceValues["s3"]["endpoint_url"], profile.BaseEndpoint)
+	if ignore, _, err := config.GetIgnoreConfiguredEndpoints(ctx, cfg.ConfigSources); ignore || endpoint == "" || err != nil {
+		return nil, err
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || !isEndpoint(u) {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
 		// Omit the URL from the error, because it could contain a password.
-		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url must contain only a scheme, host and port, such as https://s3.example.com")
+		return nil, errors.New("AWS_ENDPOINT_URL or endpoint_url must be a URL without a user or query, such as https://s3.example.com")
 	}
-	s.endpoint = u
-	if endpoint != amazon {
-		s.region = cmp.Or(s.region, "us-east-1") // services other than AWS often cannot report a bucket's region
-	}
-	switch style := s3Setting(profile, "addressing_style"); style {
-	case "", "auto":
-		s.lookup = minio.BucketLookupAuto
-	case "path":
-		s.lookup = minio.BucketLookupPath
-	case "virtual":
-		s.lookup = minio.BucketLookupDNS
-	default:
-		return s, fmt.Errorf("%s: unknown addressing_style %q; use auto, path or virtual", fileName, style)
-	}
-	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), fromProfile("ca_bundle")); bundle != "" {
-		s.rootCAs, err = readCABundle(bundle)
-		if err != nil {
-			return s, err
-		}
-	}
-	return s, nil
+	return u, nil
 }
 
-// loadConfigFile returns the AWS configuration file and its name. A missing file counts as empty.
-func loadConfigFile() (*ini.File, string, error) {
-	home, _ := os.UserHomeDir() // without a home directory, there is no default file
-	explicitName := os.Getenv("AWS_CONFIG_FILE")
-	name := cmp.Or(explicitName, filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
-
-	options := ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true}
-	file, err := ini.LoadSources(options, name)
-	if errors.Is(err, os.ErrPermission) && explicitName == "" {
-		// The default file may be inaccessible, for example with systemd's ProtectHome.
-		return ini.Empty(), name, nil
+// newClient returns a client that sends its requests through transport.
+func newClient(ctx context.Context, cfg aws.Config, style string, transport *http.Transport) (*s3.Client, error) {
+	if style != "auto" && style != "path" && style != "virtual" {
+		return nil, fmt.Errorf("unknown addressing_style %q in the AWS configuration file; use auto, path or virtual", style)
 	}
+	endpoint, err := explicitEndpoint(ctx, cfg)
 	if err != nil {
-		// Omit the cause, which may quote a secret.
-		return nil, name, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name)
+		return nil, err
 	}
-	return file, name, nil
-}
-
-// readCABundle returns the certificates in a PEM file, which must contain at least one.
-func readCABundle(path string) (*x509.CertPool, error) {
-	content, err := os.ReadFile(path)
-	pool := x509.NewCertPool()
-	if err != nil || !pool.AppendCertsFromPEM(content) {
-		cause := cmp.Or(err, errors.New("no certificates found"))
-		return nil, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", path, cause)
+	if client, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok {
+		transport.TLSClientConfig.RootCAs = client.GetTransport().TLSClientConfig.RootCAs // the CA bundle, if any
 	}
-	return pool, nil
-}
-
-// isEndpoint reports whether u is an HTTP or HTTPS URL with a host, and without a user, path or query.
-func isEndpoint(u *url.URL) bool {
-	isHTTP := u.Scheme == "http" || u.Scheme == "https"
-	onlyHost := u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == ""
-	return isHTTP && u.Host != "" && onlyHost
-}
-
-func profileName() string {
-	return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
-}
-
-// s3Setting returns a setting from the indented lines below "s3 =" in a section.
-func s3Setting(section *ini.Section, name string) string {
-	for _, line := range section.Key("s3").NestedValues() {
-		if key, value, _ := strings.Cut(line, "="); strings.TrimSpace(key) == name {
-			return strings.TrimSpace(value)
+	return s3.NewFromConfig(cfg, func(o *s3.Options) {
+		o.BaseEndpoint = nil
+		o.UsePathStyle = style == "path" || style == "auto" && endpoint != nil && !virtualHosted.MatchString(endpoint.Hostname())
+		if endpoint != nil {
+			o.BaseEndpoint = new(endpoint.String())
+			// These options select among AWS's endpoints, and the SDK would reject the combination.
+			o.EndpointOptions.UseFIPSEndpoint = aws.FIPSEndpointStateDisabled
+			o.EndpointOptions.UseDualStackEndpoint = aws.DualStackEndpointStateDisabled
 		}
-	}
-	return ""
+		o.HTTPClient = &http.Client{
+			Transport: checkedTransport{Transport: transport},
+			// A redirect must not carry the session token or the data to another host; see send.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
+		o.Retryer = retry.NewStandard(configureRetries)
+		o.RetryMaxAttempts = maxAttempts
+		// Several services reject or corrupt the aws-chunked encoding and the checksum trailers.
+		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
+		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+		o.ContinueHeaderThresholdBytes = -1
+		o.APIOptions = append(o.APIOptions, configureSigning)
+	}), nil
+}
+
+func configureRetries(o *retry.StandardOptions) {
+	const cloudflareError = 520
+	o.BaseDelay = 200 * time.Millisecond
+	o.MaxBackoff = time.Second
+	o.RateLimiter = ratelimit.None
+	o.Retryables = append(o.Retryables,
+		retry.RetryableErrorCode{Codes: map[string]struct{}{"ConditionalRequestConflict": {}}},
+		retry.RetryableHTTPStatusCode{Codes: map[int]struct{}{http.StatusRequestTimeout: {}, http.StatusTooManyRequests: {}, cloudflareError: {}}})
+}
+
+// configureSigning signs the body even over TLS, which a bucket policy can require. It omits the header Accept-Encoding, because
+// proxies rewrite it, and so invalidate the signature.
+func configureSigning(stack *middleware.Stack) error {
+	hash := &v4.ComputePayloadSHA256{}
+	_, swapErr := stack.Finalize.Swap(hash.ID(), hash)
+	_, removeErr := stack.Finalize.Remove("DisableAcceptEncodingGzip")
+	return errors.Join(swapErr, removeErr)
 }

@@ -3,11 +3,11 @@ package bucket
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 )
 
@@ -25,8 +25,8 @@ func newTransport(dial dialFunc) *http.Transport {
 		ResponseHeaderTimeout: stallTimeout,
 		IdleConnTimeout:       stallTimeout,
 		MaxIdleConnsPerHost:   32, // for the concurrent reads of a listing
-		// Leave compression to the minio library.
-		DisableCompression: true,
+		DisableCompression:    true,
+		TLSClientConfig:       &tls.Config{},
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := dial(ctx, network, addr)
 			if err != nil {
@@ -60,57 +60,23 @@ func (c stallConn) Write(p []byte) (int, error) {
 // names.
 const maxResponseBytes = 8 << 20
 
-// retryTransport makes the minio library's retries safe, and extends them to truncated responses.
-//
-// A failed request returns only after net/http has closed the request body, because the library resends the body from
-// the same buffer. Responses other than large downloads are read in full, so that a truncated response is reported
-// as a failed request.
-type retryTransport struct{ *http.Transport }
+// checkedTransport reads responses other than large downloads in full, so that the SDK retries a truncated or invalid one like
+// any other failed request.
+type checkedTransport struct{ *http.Transport }
 
-// RoundTrip implements http.RoundTripper. Except for large downloads, it buffers the response and waits until the
-// request body has been closed, so that the caller can safely retry.
-func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	awaitBodyClosed := func() {}
-	if r.Body != nil && r.Body != http.NoBody {
-		body := &notifyingBody{ReadCloser: r.Body, closed: make(chan struct{})}
-		r = r.Clone(r.Context())
-		r.Body = body
-		r.GetBody = nil
-		awaitBodyClosed = func() { <-body.closed }
-	}
+// RoundTrip implements http.RoundTripper.
+func (t checkedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := t.Transport.RoundTrip(r)
-	if err != nil {
-		awaitBodyClosed()
-		return nil, err
+	if err != nil || isObjectContent(r, response) {
+		return response, err
 	}
-	if isObjectContent(r, response) {
-		return response, nil
-	}
-
-	// If the service responded without reading the whole request body, the connection is closed after the response.
-	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
-	err = errors.Join(readErr, response.Body.Close())
-	awaitBodyClosed()
-	if err == nil {
-		err = checkSuccess(r, response, content)
+	content, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	if err = errors.Join(err, response.Body.Close()); err == nil {
+		err = checkResponse(r, response, content)
 	}
 	if err != nil {
 		return nil, err
 	}
 	response.Body = io.NopCloser(bytes.NewReader(content))
 	return response, nil
-}
-
-// notifyingBody is a request body that signals when it has been closed.
-type notifyingBody struct {
-	io.ReadCloser
-	once   sync.Once
-	closed chan struct{}
-}
-
-// Close implements io.Closer.
-func (c *notifyingBody) Close() error {
-	err := c.ReadCloser.Close()
-	c.once.Do(func() { close(c.closed) })
-	return err
 }
