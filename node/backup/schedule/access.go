@@ -70,7 +70,7 @@ func (s *Schedule) checkAccess(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	_, err := s.catalog(ctx, func(ctx context.Context, storage backup.Storage) (replay.Catalog, error) {
-		files, err := replay.ListLineage(ctx, storage, s.lineage())
+		files, err := s.listRecent(ctx, storage)
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,8 @@
 //
 // The leader checks once a minute that the newest snapshot and the log after it still exist, and otherwise replaces them; see loss.go.
 //
+// Neither an upload nor a snapshot waits for a listing of the old log files in a bucket; see survey.go.
+//
 // Every member also checks, by reading only, that it could continue the backup. A failure is a warning; see access.go.
 //
 // A recovery or an offline restore begins a new lineage, whose first snapshot is due immediately. The files of other

@@ -74,9 +74,18 @@ func (s *Schedule) stopWarning() string {
 	return fmt.Sprintf("the backup to %s has stopped: %v", s.cfg.Location, ErrLocationAhead)
 }
 
-// listOwn lists the files of this cluster's lineage, and applies checkWritable.
+// listRecent lists the files of this cluster's lineage. In a bucket, it omits the old log files; see survey.go. In a directory,
+// those are free to list, and count toward the disk space.
+func (s *Schedule) listRecent(ctx context.Context, storage backup.Storage) (*replay.Lineage, error) {
+	if s.cfg.Dir != "" {
+		return replay.ListLineage(ctx, storage, s.lineage())
+	}
+	return replay.ListRecent(ctx, storage, s.lineage(), s.replica.Status().Applied)
+}
+
+// listOwn is like listRecent, but also applies checkWritable.
 func (s *Schedule) listOwn(ctx context.Context, storage backup.Storage) (*replay.Lineage, error) {
-	files, err := replay.ListLineage(ctx, storage, s.lineage())
+	files, err := s.listRecent(ctx, storage)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +108,7 @@ func (s *Schedule) checkLocation(ctx context.Context) (_ *replay.Lineage, err er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	files, err := replay.ListLineage(ctx, storage, s.lineage())
+	files, err := s.listRecent(ctx, storage)
 	switch {
 	case err == nil:
 		return files, s.checkWritable(ctx, storage, files)

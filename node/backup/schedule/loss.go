@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/backup"
 	"holdfast/node/backup/replay"
+	"holdfast/node/health"
 	"holdfast/node/internal/wait"
 )
 
@@ -58,13 +60,22 @@ func (s *Schedule) checkSnapshots(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	catalog, err := s.catalog(ctx, replay.ListSnapshots)
+	// A bucket that keeps all snapshots can have thousands, so list the older ones only if the newest seems to be missing.
+	if s.cfg.Dir == "" && s.retention() >= health.RetainAll && known != nil && !known.lost {
+		found, err := s.listOwnSnapshots(ctx, func(ctx context.Context, storage backup.Storage) (replay.Catalog, error) {
+			return replay.ListSnapshotsSince(ctx, storage, recorded)
+		})
+		if err != nil {
+			return err
+		}
+		if next := compareNewest(known, found); !next.lost && !s.lacksRecorded(found, recorded) {
+			s.newest.CompareAndSwap(known, &next)
+			return nil
+		}
+	}
+	found, err := s.listOwnSnapshots(ctx, replay.ListSnapshots)
 	if err != nil {
 		return err
-	}
-	var found []replay.Snapshot
-	if own := catalog.Find(s.lineage()); own != nil {
-		found = own.Snapshots
 	}
 
 	lostBase := func(r replay.Range) bool {
@@ -79,6 +90,17 @@ func (s *Schedule) checkSnapshots(ctx context.Context) error {
 		s.cfg.Log.Warnf("the newest snapshot is missing from %s; saving another", s.cfg.Location)
 	}
 	return nil
+}
+
+// listOwnSnapshots returns the snapshots of this cluster's lineage among the results of list.
+func (s *Schedule) listOwnSnapshots(
+	ctx context.Context, list func(context.Context, backup.Storage) (replay.Catalog, error),
+) ([]replay.Snapshot, error) {
+	catalog, err := s.catalog(ctx, list)
+	if own := catalog.Find(s.lineage()); own != nil {
+		return own.Snapshots, err
+	}
+	return nil, err
 }
 
 // compareNewest returns the newest snapshot after a listing, which is sorted by index. known is nil on a new leader.

@@ -133,29 +133,55 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest rep
 	}
 	defer s.uploader.invalidate()
 	var lastErr error
-	remove := func(name string) (removed bool) {
-		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			lastErr = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
-			return false
-		}
-		return true
-	}
 	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return saved.Compare(newest.Point) > 0 })
 	removed := map[replay.Snapshot]bool{}
 	for _, saved := range expired(found.Snapshots, s.retention(), s.interval(), time.Now()) {
-		removed[saved] = remove(saved.Name())
+		err := removeFile(ctx, storage, saved.Name())
+		removed[saved] = err == nil
+		lastErr = cmp.Or(err, lastErr) // continue, so that one undeletable file does not block pruning
 	}
 	found.Snapshots = slices.DeleteFunc(found.Snapshots, func(saved replay.Snapshot) bool { return removed[saved] })
-	for _, f := range logFiles(found, logStart(found.Snapshots, s.interval(), time.Now())) {
+	return cmp.Or(s.pruneLog(ctx, storage, found.Snapshots), lastErr)
+}
+
+// pruneLog deletes the log files that precede the logStart of the remaining snapshots. It lists only those files, and not even
+// those while the location is append-only, because they accumulate there.
+func (s *Schedule) pruneLog(ctx context.Context, storage backup.Storage, snapshots []replay.Snapshot) (lastErr error) {
+	start := logStart(snapshots, s.interval(), time.Now())
+	isAppendOnly := func(err error) bool { return errors.Is(err, fs.ErrPermission) && s.retention() >= health.RetainAll }
+	if f := s.undeletable; f.name != "" && f.logEnd <= start && isAppendOnly(removeFile(ctx, storage, f.name)) {
+		return nil
+	}
+	s.undeletable = file{}
+	logs, err := replay.ListLogs(ctx, storage, s.lineage(), 0, start)
+	if err != nil {
+		return err
+	}
+	found := &replay.Lineage{Snapshots: snapshots, Logs: logs}
+	old := logFiles(found, start)
+	for _, f := range old {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !remove(f.name) && errors.Is(lastErr, fs.ErrPermission) && s.retention() >= health.RetainAll {
-			s.cfg.Log.InfoRecurring("keeping the old log files in "+s.cfg.Location+", because deletions are denied", lastErr)
-			return nil // the location is append-only
+		err := removeFile(ctx, storage, f.name)
+		if isAppendOnly(err) {
+			s.cfg.Log.InfoRecurring("keeping the old log files in "+s.cfg.Location+", because deletions are denied", err)
+			s.undeletable = f
+			return nil
 		}
+		lastErr = cmp.Or(err, lastErr)
 	}
+	found.Logs = logs[len(old):]
+	s.firstLogged.Store(uint64(found.FirstLogged()))
 	return lastErr
+}
+
+// removeFile removes a file, unless it is already missing.
+func removeFile(ctx context.Context, storage backup.Storage, name string) error {
+	if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // evictForLog deletes old files if that gives the Raft log its reserve of disk space again.

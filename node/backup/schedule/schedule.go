@@ -122,11 +122,15 @@ type Schedule struct {
 	evicted atomic.Pointer[time.Time]
 	// evictedLog is the last index in any log file that evict has deleted. Those entries are not uploaded again.
 	evictedLog atomic.Uint64
+	// firstLogged is the first index of the log files that prune has last kept, or 0.
+	firstLogged atomic.Uint64
 	// foundAhead is set once this process has found the location to be ahead of the cluster, and checked once it has found
 	// the opposite, as long as its keys match the files.
 	foundAhead, checked atomic.Bool
 
 	baseNotBefore time.Time // used only by saveBaseIfNeeded
+	// undeletable is an expired log file that an append-only location has kept, if any. Only pruneLog uses it.
+	undeletable file
 
 	mu   sync.Mutex
 	last *success // nil until this member has caught up

@@ -32,7 +32,7 @@ const (
 // LogStatus describes the continuous backup of the current lineage.
 type LogStatus struct {
 	// Ranges is what can be recovered, according to the leader's last listing and its later uploads. It is empty until a new
-	// leader has listed the location.
+	// leader has listed the location, and omits the older part of a bucket until that has been listed too.
 	Ranges []replay.Range
 	// End is the last applied entry at the time of the last attempt, if it follows a gap and has no base yet. Otherwise it is zero.
 	End replay.Point
@@ -46,8 +46,8 @@ type LogStatus struct {
 
 // uploader copies the applied entries to the location while its member is the leader.
 //
-// The location is the only record of what has been uploaded. The uploader lists it when it starts, after an error, after
-// each snapshot and when a file is missing. It needs no fencing, because files of applied entries agree wherever they overlap.
+// The location is the only record of what has been uploaded. The uploader lists its recent files when it starts, after an error,
+// after each snapshot and when a file is missing. It needs no fencing, because files of applied entries agree wherever they overlap.
 type uploader struct {
 	schedule *Schedule
 	wake     chan struct{}
@@ -64,6 +64,9 @@ type uploader struct {
 	// firstLog is the first log file after the newest snapshot, if any, and firstLogSeen is the time of its last check.
 	firstLog     string
 	firstLogSeen time.Time
+	// surveyed is set once the ranges include the old log files. Until then, survey may be running.
+	surveyed bool
+	survey   *survey
 
 	// The remaining fields are written by run, except for changes.
 	mu sync.Mutex
@@ -84,6 +87,7 @@ func newUploader(s *Schedule) *uploader {
 func (u *uploader) run(stop context.Context) {
 	defer close(u.done)
 	defer u.closeStorage()
+	defer u.stopSurvey()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	defer cancel()
 	context.AfterFunc(stop, func() {
@@ -131,6 +135,9 @@ func (u *uploader) await() {
 // reset discards what is known about the location, which another leader may change.
 func (u *uploader) reset(leaderSince time.Time) {
 	u.closeStorage()
+	u.stopSurvey()
+	u.surveyed = false
+	u.schedule.firstLogged.Store(0)
 	u.end = 0
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -292,9 +299,9 @@ func (u *uploader) list(ctx context.Context, changes uint64) (gaps []kernel.LogI
 	}
 	u.firstLog = firstLogAfterBase(files)
 	u.firstLogSeen = time.Now()
-	ranges := files.Ranges()
+	ranges, assumed := u.assess(ctx, files)
 	retainedAfter := max(logStart(files.Snapshots, s.interval(), time.Now()), kernel.LogIndex(s.evictedLog.Load()))
-	for _, r := range ranges {
+	for _, r := range assumed {
 		if retainedAfter <= r.Last.Index && r.Last.Index < u.end {
 			gaps = append(gaps, r.Last.Index)
 		}
