@@ -8,7 +8,12 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"holdfast/internal/textfile"
 )
+
+// maxSharedFileBytes allows the tens of thousands of profiles that tools generate for large organizations.
+const maxSharedFileBytes = 16 << 20
 
 // The SDK silently misreads these lines, which "aws configure" writes.
 var (
@@ -26,15 +31,14 @@ type sharedFile struct {
 // The SDK accepts only paths, so a file that it would misread is corrected in a private copy, which close removes.
 func openSharedFile(variable, defaultPath string) (sharedFile, error) {
 	path := cmp.Or(os.Getenv(variable), defaultPath)
-	content, err := os.ReadFile(path)
+	content, isMarked, err := textfile.ReadFileMarked(path, maxSharedFileBytes)
 	// The default file may be inaccessible, for example with systemd's ProtectHome.
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && os.Getenv(variable) != "" {
+	if errors.Is(err, textfile.ErrTooLarge) || err != nil && !errors.Is(err, fs.ErrNotExist) && os.Getenv(variable) != "" {
 		return sharedFile{}, fmt.Errorf("%s: %w", variable, err)
 	}
-	text := strings.TrimPrefix(string(content), "\uFEFF")
-	text = secretLikeComment.ReplaceAllString(text, "$1$2")
+	text := secretLikeComment.ReplaceAllString(string(content), "$1$2")
 	text = quotedProfile.ReplaceAllString(text, "[profile $1]")
-	if text == string(content) {
+	if text == string(content) && !isMarked {
 		return sharedFile{path: path, text: text}, nil
 	}
 	file, err := os.CreateTemp("", "holdfast-aws-")
