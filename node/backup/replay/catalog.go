@@ -149,7 +149,14 @@ func (l *Lineage) listLogs(ctx context.Context, storage backup.Storage) (err err
 
 // ListLogs lists the log files of a lineage, from the first that begins at or after the index from, up to the first that begins
 // after the index to. They are sorted like [Lineage.Logs], and the errors are those of [List].
-func ListLogs(ctx context.Context, storage backup.Storage, lineage string, from, to kernel.LogIndex) (logs []LogFile, _ error) {
+func ListLogs(ctx context.Context, storage backup.Storage, lineage string, from, to kernel.LogIndex) ([]LogFile, error) {
+	return listLogsUntil(ctx, storage, lineage, from, func(logs []LogFile) bool { return logs[len(logs)-1].First > to })
+}
+
+// listLogsUntil is like [ListLogs], but stops once isEnough accepts the files so far, which are in the order of their names.
+func listLogsUntil(
+	ctx context.Context, storage backup.Storage, lineage string, from kernel.LogIndex, isEnough func([]LogFile) bool,
+) (logs []LogFile, _ error) {
 	query := backup.Query{Dir: logDirPrefix + lineage, Suffix: logSuffix}
 	if from > 0 {
 		query.After = logNamePrefix(lineage, from)
@@ -164,7 +171,7 @@ func ListLogs(ctx context.Context, storage backup.Storage, lineage string, from,
 		if file, ok := parseLogFile(f.Name, lineage); ok && !errors.Is(f.Err, fs.ErrNotExist) {
 			file.Bytes = f.Size
 			logs = append(logs, file)
-			if file.First > to {
+			if isEnough(logs) {
 				break
 			}
 		}

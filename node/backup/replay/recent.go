@@ -3,41 +3,62 @@ package replay
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
 )
 
-// lookBackFactor is the factor by which ListRecent extends a listing that began too late.
-const lookBackFactor = 8
+const (
+	// lookBackFactor is the factor by which ListRecent extends a listing that began too late.
+	lookBackFactor = 8
+	// maxOlderFiles is the number of older files after which ListRecent abandons a listing that began too early. They are one
+	// page of a bucket's listing.
+	maxOlderFiles = 1000
+)
 
 // ListRecent is like [ListLineage], but its cost does not depend on the number of old log files. It lists the log from the
 // second newest snapshot on, or from the applied index if that is lower, and sets [Lineage.Unlisted].
 //
-// Names sort by their first index, so the listing extends backward until it has a file that begins early enough. It can still miss
-// a file that begins earlier and overlaps that one, which then looks like a gap.
+// Names sort by their first index, and a file can have one entry or millions, so ListRecent searches for a distance at which the
+// listing has a file that begins early enough, but not many. It can still miss a file that begins earlier and overlaps that one,
+// which then looks like a gap.
 func ListRecent(ctx context.Context, storage backup.Storage, name string, applied kernel.LogIndex) (*Lineage, error) {
 	l, err := listSnapshotsOf(ctx, storage, name)
 	if err != nil {
 		return nil, err
 	}
-	start := applied
+	start, distance := applied, kernel.LogIndex(1)
 	if n := len(l.Snapshots); n > 0 {
 		start = min(start, l.Snapshots[max(n-2, 0)].Index)
+		distance = max(min(l.End().Index, applied)-start, 1)
 	}
-	for distance := max(min(l.End().Index, applied)-start, 1); ; distance *= lookBackFactor {
-		from := start - min(distance, start) + 1
-		if l.Logs, err = ListLogs(ctx, storage, name, from, math.MaxInt64); err != nil {
+	var tooShort, tooLong kernel.LogIndex // distances; 0 if none has been found
+	for {
+		distance = min(distance, start)
+		from := start - distance + 1
+		isLastResort := distance == tooLong
+		abandoned := false
+		l.Logs, err = listLogsUntil(ctx, storage, name, from, func(logs []LogFile) bool {
+			abandoned = !isLastResort && len(logs) == maxOlderFiles && logs[len(logs)-1].First <= start
+			return abandoned
+		})
+		switch first := l.FirstLogged(); {
+		case err != nil:
 			return nil, err
-		}
-		if from == 1 {
+		case abandoned:
+			tooLong = distance
+		case from == 1:
 			return l, nil
-		}
-		if first := l.FirstLogged(); first != 0 && first <= start+1 {
-			l.Unlisted = first - 1
+		case isLastResort || first != 0 && first <= start+1:
+			l.Unlisted = max(first, from) - 1
 			return l, nil
+		default:
+			tooShort = distance
+		}
+		distance *= lookBackFactor
+		if tooLong > 0 {
+			distance = (tooShort + tooLong + 1) / 2
 		}
 	}
 }
