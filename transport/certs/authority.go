@@ -303,7 +303,7 @@ func ReadUnrevoked(listFile, certFile string) (*x509.Certificate, error) {
 
 // checkNoKey returns an error if certFile also contains a private key, which rewriting the file would lose.
 func checkNoKey(certFile string) error {
-	content, err := readFile(certFile)
+	content, err := ReadFile(certFile)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func isText(b []byte) bool {
 }
 
 func readAuthorities(name string) ([]*x509.Certificate, error) {
-	content, err := readFile(name)
+	content, err := ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func parseRevocations(name string) ([]*x509.RevocationList, error) {
 
 // readRevocationsDER returns the content of a CRL file as concatenated DER, converting it from PEM if necessary.
 func readRevocationsDER(name string) ([]byte, error) {
-	content, err := readFile(name)
+	content, err := ReadFile(name)
 	if err != nil {
 		return nil, err
 	}

@@ -415,11 +415,11 @@ func makeCertificate() (*tls.Certificate, error) {
 
 // readCertificate reads a certificate chain with its key.
 func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certificate, error) {
-	certificate, err := readFile(certFile)
+	certificate, err := ReadFile(certFile)
 	if err != nil {
 		return nil, nil, err
 	}
-	key, err := readFile(keyFile)
+	key, err := ReadFile(keyFile)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -449,12 +449,12 @@ func checkValidity(file string, c *x509.Certificate) error {
 	return nil
 }
 
-// MaxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
-const MaxFileBytes = 4 << 20
+// maxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
+const maxFileBytes = 4 << 20
 
-// readFile reads a certificate, key or CRL file of at most MaxFileBytes. Its errors suggest a fix.
-func readFile(name string) ([]byte, error) {
-	content, err := textfile.ReadFile(name, MaxFileBytes)
+// ReadFile reads a certificate, key or CRL file of at most 4 MiB. Its errors suggest a fix.
+func ReadFile(name string) ([]byte, error) {
+	content, err := textfile.ReadFile(name, maxFileBytes)
 	if errors.Is(err, textfile.ErrTooLarge) {
 		return nil, fmt.Errorf("%s: %w; specify a PEM file", name, errors.Unwrap(err))
 	}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 )
 
@@ -64,6 +67,26 @@ func (secret Secret) credentials() (config.LoadOptionsFunc, error) {
 			o.RoleARN = cmp.Or(o.RoleARN, "optional")
 		}
 	}), nil
+}
+
+// hasCredentials reports whether a profile has keys, or specifies where to obtain them.
+func hasCredentials(p config.SharedConfig) bool {
+	return p.Credentials.HasKeys() ||
+		cmp.Or(p.CredentialProcess, p.SourceProfileName, p.CredentialSource, p.WebIdentityTokenFile, p.SSOAccountID) != ""
+}
+
+// plainWords matches a command that a shell would only split at its spaces.
+var plainWords = regexp.MustCompile(`^[\w./][\w./-]*( +[\w./:@%+,=-]+)*$`)
+
+// runWithoutShell returns the provider for a credential_process of plainWords. The SDK would run it with sh, which the
+// container image lacks.
+func runWithoutShell(command string) aws.CredentialsProvider {
+	words := strings.Fields(command)
+	return processcreds.NewProviderCommand(processcreds.NewCommandBuilderFunc(func(ctx context.Context) (*exec.Cmd, error) {
+		process := exec.CommandContext(ctx, words[0], words[1:]...)
+		process.Stdin, process.Stderr = os.Stdin, os.Stderr // it may prompt, as with the SDK
+		return process, nil
+	}))
 }
 
 func errIncompleteCredentials(missing, present string) error {

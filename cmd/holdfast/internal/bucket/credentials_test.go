@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -78,6 +79,8 @@ role_arn = role
 source_profile = source
 [profile process]
 credential_process = printf '{"Version": 1, "AccessKeyId": "from process", "SecretAccessKey": "s"}'
+[profile region]
+region = eu-west-1
 [profile sso]
 sso_session = company
 sso_account_id = 1
@@ -91,13 +94,15 @@ sso_start_url = https://company.test
 	token := filepath.Join(t.TempDir(), "token")
 	require.NoError(t, os.WriteFile(token, []byte("token"), 0o600))
 	for name, row := range map[string]struct{ variables, want string }{
-		"role":                      {"AWS_PROFILE=role", "role||AWS4-HMAC-SHA256 Credential=source"},
-		"process":                   {"AWS_PROFILE=process", "from process"},
-		"SSO":                       {"AWS_PROFILE=sso", "login"},
-		"web identity":              {"AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "role|token|"},
-		"web identity without role": {"AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "|token|"},
-		"container":                 {"AWS_CONTAINER_CREDENTIALS_FULL_URI=" + issuer.URL + " AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + token, "token"},
-		"variables before profile":  {"AWS_PROFILE=role AWS_ACCESS_KEY_ID=variable AWS_SECRET_ACCESS_KEY=s", "variable"},
+		"role":                        {"AWS_PROFILE=role", "role||AWS4-HMAC-SHA256 Credential=source"},
+		"process":                     {"AWS_PROFILE=process", "from process"},
+		"SSO":                         {"AWS_PROFILE=sso", "login"},
+		"web identity":                {"AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "role|token|"},
+		"web identity without role":   {"AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "|token|"},
+		"container":                   {"AWS_CONTAINER_CREDENTIALS_FULL_URI=" + issuer.URL + " AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + token, "token"},
+		"profile before web identity": {"AWS_PROFILE=source AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "source"},
+		"profile without credentials": {"AWS_PROFILE=region AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=" + token, "role|token|"},
+		"variables before profile":    {"AWS_PROFILE=role AWS_ACCESS_KEY_ID=variable AWS_SECRET_ACCESS_KEY=s", "variable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newServiceWithoutKeys(t)
@@ -110,6 +115,16 @@ sso_start_url = https://company.test
 			assert.Equal(t, row.want, s.keys(t).AccessKeyID)
 		})
 	}
+}
+
+func TestCredentialProcessNeedsNoShell(t *testing.T) {
+	cat, err := exec.LookPath("cat")
+	require.NoError(t, err)
+	s := newServiceWithoutKeys(t)
+	setFile(t, "OUTPUT", `{"Version": 1, "AccessKeyId": "from process", "SecretAccessKey": "s"}`)
+	setFile(t, "AWS_CONFIG_FILE", "[default]\ncredential_process = "+cat+" "+os.Getenv("OUTPUT"))
+	t.Setenv("PATH", "")
+	assert.Equal(t, "from process", s.keys(t).AccessKeyID)
 }
 
 func TestUnusableCredentialsFailWithoutShowingSecrets(t *testing.T) {

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,12 +12,15 @@ import (
 	"regexp"
 	"time"
 
+	"holdfast/transport/certs"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/logging"
 	"github.com/aws/smithy-go/middleware"
@@ -38,6 +42,21 @@ func loadConfig(ctx context.Context, options ...func(*config.LoadOptions) error)
 	}
 	defer func() { err = errors.Join(err, credentialsFile.close()) }()
 
+	profile := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"))
+	shared, _ := config.LoadSharedConfigProfile(ctx, cmp.Or(profile, "default"), func(o *config.LoadSharedConfigOptions) {
+		o.ConfigFiles, o.CredentialsFiles = []string{configFile.path}, []string{credentialsFile.path}
+	}) // LoadDefaultConfig reports the same errors
+	if hasCredentials(shared) { // otherwise, a pod's web identity would hide them
+		options = append(options, config.WithSharedConfigProfile(shared.Profile))
+	}
+	if path := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), shared.CustomCABundle); path != "" {
+		bundle, err := certs.ReadFile(path)
+		if err != nil {
+			return aws.Config{}, "", fmt.Errorf("the CA bundle in AWS_CA_BUNDLE or ca_bundle: %w", err)
+		}
+		options = append(options, config.WithCustomCABundle(bytes.NewReader(bundle)))
+	}
+
 	// This client only obtains credentials, and is never closed.
 	client := awshttp.NewBuildableClient().WithTimeout(stallTimeout).
 		WithTransportOptions(func(t *http.Transport) { t.DisableKeepAlives = true })
@@ -47,13 +66,15 @@ func loadConfig(ctx context.Context, options ...func(*config.LoadOptions) error)
 		config.WithDefaultRegion("us-east-1"),
 		config.WithHTTPClient(client),
 		config.WithLogger(logging.Nop{}))...)
-	profile := cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"))
-	if err == nil && profile != "" && sharedConfig(cfg).Profile == "" { // the SDK checks only AWS_PROFILE
+	if err == nil && profile != "" && shared.Profile == "" { // the SDK checks only AWS_PROFILE
 		err = config.SharedConfigProfileNotExistError{Profile: profile}
 	}
 	profile = cmp.Or(profile, "default")
 	if err != nil {
 		return cfg, "", fmt.Errorf("AWS profile %s: %w; check the AWS variables and configuration files", profile, err)
+	}
+	if aws.IsCredentialsProvider(cfg.Credentials, new(processcreds.Provider)) && plainWords.MatchString(shared.CredentialProcess) {
+		cfg.Credentials = runWithoutShell(shared.CredentialProcess)
 	}
 	return cfg, configFile.addressingStyle(profile), nil
 }

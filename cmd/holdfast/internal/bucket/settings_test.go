@@ -17,13 +17,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// useTLS makes the service use a private CA, which AWS_CA_BUNDLE specifies.
+// useTLS makes the service use a private CA, which AWS_CA_BUNDLE specifies in a file with a byte order mark.
 func (s *service) useTLS(t *testing.T) {
 	server := s.newServer(t)
 	server.StartTLS()
 	s.addr = server.Listener.Addr().String()
 	t.Setenv("AWS_ENDPOINT_URL", server.URL)
-	setFile(t, "AWS_CA_BUNDLE", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	setFile(t, "AWS_CA_BUNDLE", "\uFEFF"+string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 }
 
 // setFile sets a variable to the path of a new file.

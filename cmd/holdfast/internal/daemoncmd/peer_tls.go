@@ -8,7 +8,6 @@ import (
 
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/logs"
-	"holdfast/internal/textfile"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -226,7 +225,7 @@ func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
 
 // sameContents reports whether two files are readable and have the same text.
 func sameContents(a, b string) bool {
-	first, firstErr := textfile.ReadFile(a, certs.MaxFileBytes)
-	second, secondErr := textfile.ReadFile(b, certs.MaxFileBytes)
+	first, firstErr := certs.ReadFile(a)
+	second, secondErr := certs.ReadFile(b)
 	return firstErr == nil && secondErr == nil && bytes.Equal(first, second)
 }
