@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"holdfast/internal/render"
 )
 
 // MaxRows is the number of rows that a member reports for each [Order].
@@ -117,7 +119,8 @@ func (r Report) OfUser(name string) Report {
 func (r Report) OfClient(nameOrAddress string) Report {
 	return summarize(slices.DeleteFunc(slices.Clone(r.Activities), func(row Row) bool {
 		origin, proxy, _ := strings.Cut(row.Address, " via ")
-		return !slices.Contains([]string{row.Name, row.Address, origin, proxy, row.Name + " (" + row.Address + ")"}, nameOrAddress)
+		printed := render.QuoteName(row.Name) + " (" + render.QuoteName(row.Address) + ")"
+		return !slices.Contains([]string{row.Name, row.Address, origin, proxy, printed}, nameOrAddress)
 	}))
 }
 

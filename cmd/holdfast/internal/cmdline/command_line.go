@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/internal/render"
 
 	"github.com/urfave/cli/v3"
 )
@@ -75,7 +74,7 @@ func (l *Line) last(name string) (value string, given bool) {
 var flagSyntax = regexp.MustCompile(`^--?([A-Za-z][\w.-]*)(?:(=)((?s).*))?$`)
 
 // Scan records the command line in app and rewrites it as "COMMAND FLAGS -- OPERANDS", because the library would treat
-// any operand that begins with a dash as a flag. It also reverses [render.QuoteName] for names. An invalid command line is
+// any operand that begins with a dash as a flag. It also decodes printed names; see names.go. An invalid command line is
 // left for the library to report.
 func Scan(app *cli.Command, args []string) []string {
 	line := &Line{
@@ -257,7 +256,7 @@ func (s *scanner) scanKnownFlag(flag cli.Flag, value string, hasValue bool, know
 	}
 	if takesValue && slices.Contains(nameFlags, flag.Names()[0]) {
 		last := &s.flags[len(s.flags)-1] // ends with the value in both forms of a flag
-		name := render.UnquoteName(value)
+		name := unquoteName(value, flag.Names()[0] == "username")
 		*last, value = strings.TrimSuffix(*last, value)+name, name
 	}
 

@@ -70,9 +70,17 @@ func unquoteOperands(cmd *cli.Command, operands []string) {
 	for i, word := range strings.Fields(cmd.ArgsUsage) {
 		word = strings.Trim(word, "[]")
 		if i < len(operands) && (acceptsPrintedKey(cmd.Name) || slices.Contains(nameOperands, word)) {
-			operands[i] = render.UnquoteName(operands[i])
+			operands[i] = unquoteName(operands[i], word == "USER" && cmd.Name == "add")
 		}
 	}
+}
+
+// unquoteName is [render.UnquoteName] for an argument that may have the form USER:PASSWORD.
+func unquoteName(text string, mayHavePassword bool) string {
+	if user, password, ok := strings.Cut(text, ":"); ok && mayHavePassword {
+		return render.UnquoteName(user) + ":" + password
+	}
+	return render.UnquoteName(text)
 }
 
 // QuoteFlagValue returns the argument that gives a flag the specified value. The result may need shell quoting.

@@ -133,7 +133,7 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 		return
 	}
 	for _, w := range warnings {
-		cmdline.Warn(cmd, "warning: %s", w)
+		cmdline.Warn(cmd, "warning: %s", logs.Escape(w))
 	}
 }
 

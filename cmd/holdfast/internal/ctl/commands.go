@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"holdfast/cmd/internal/program"
 
 	"github.com/urfave/cli/v3"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // Commands returns the client commands and tools, in the order shown in the help.
@@ -163,7 +165,8 @@ func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	if advice := snapshotAdvice(line.Command); advice != "" && failure.Code == program.ExitUsage {
 		failure.Text += "; " + advice
 	}
-	if advice, ok := app.Metadata[passwordAdviceKey].(string); ok && exitCode(failure) == exitDenied {
+	if advice, ok := app.Metadata[passwordAdviceKey].(string); ok && exitCode(failure) == exitDenied &&
+		!errors.Is(failure, rpctypes.ErrPermissionDenied) { // then the password was correct
 		failure.Text += "; " + advice
 	}
 	if line.ForAgent {

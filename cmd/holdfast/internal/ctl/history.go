@@ -191,7 +191,7 @@ func describeRevision(r inspect.Revision, oneKey bool) string {
 	if !r.Time.IsZero() {
 		when = replay.FormatTime(r.Time.UTC())
 	}
-	fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, printableKey(r.Author.String()))
+	fmt.Fprintf(&text, "Revision %d at %s by %s\n", r.Revision, when, r.Author)
 	if omitted := printChanges(&text, r.List, changesPerRevision, oneKey); omitted > 0 {
 		fmt.Fprintf(&text, "  ... and %d more under %q (in total: %s; --json lists more)\n", omitted, r.Prefix, describeCounts(r.Counts))
 	}

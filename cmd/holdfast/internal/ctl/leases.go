@@ -59,7 +59,7 @@ func leaseList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	table := newTable(&text, columnGap)
 	fmt.Fprintln(table, "ID\tOWNER\tTTL\tRENEWED\tEXPIRES IN\tKEYS")
 	for _, l := range leases {
-		fmt.Fprintf(table, "%v\t%s\t%v\t%v ago\t%v\t%s\n", l.ID, printableKey(l.Owner.String()),
+		fmt.Fprintf(table, "%v\t%s\t%v\t%v ago\t%v\t%s\n", l.ID, l.Owner,
 			time.Duration(l.TTL)*time.Second, roundMillis(l.IdleMillis), roundMillis(l.RemainingMillis), summarizeKeys(l))
 	}
 	_ = table.Flush() // writes to a strings.Builder cannot fail
@@ -112,7 +112,7 @@ func leaseShow(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 func describeLease(l inspect.Lease) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Lease:       %v\n", l.ID)
-	fmt.Fprintf(&text, "Owner:       %s\n", printableKey(l.Owner.String()))
+	fmt.Fprintf(&text, "Owner:       %s\n", l.Owner)
 	if !l.Granted.IsZero() {
 		fmt.Fprintf(&text, "Granted:     %s\n", formatTime(l.Granted))
 	}

@@ -94,7 +94,7 @@ func contenderColumns(c inspect.Contender) string {
 	if l := c.Lease; l != nil {
 		lease = fmt.Sprintf("%v\t%v ago\t%v", l.ID, roundMillis(l.IdleMillis), roundMillis(l.RemainingMillis))
 	}
-	return printableKey(c.Client.String()) + "\t" + lease + "\t" + cmp.Or(printableExcerpt(c.Value), "-")
+	return c.Client.String() + "\t" + lease + "\t" + cmp.Or(printableExcerpt(c.Value), "-")
 }
 
 // heldFor returns how long a lock has been held. After a compaction, only the time of the request may be known.
@@ -128,7 +128,7 @@ func (l *lock) describeHolder(ctx context.Context) string {
 	if holder.Lease == nil {
 		return fmt.Sprintf("%s by the key %s, which has no lease", held, printableExcerpt(holder.Key))
 	}
-	who := printableKey(holder.Client.String())
+	who := holder.Client.String()
 	if len(holder.Value.Bytes) > 0 {
 		who += ", " + printableExcerpt(holder.Value)
 	}

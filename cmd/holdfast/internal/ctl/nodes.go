@@ -123,7 +123,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
-			cmdline.Note(cmd, "%s", failure.Text)
+			cmdline.Note(cmd, "%s", logs.ErrorText(failure))
 			lastCause = failure.Err
 		case err != nil:
 			return err

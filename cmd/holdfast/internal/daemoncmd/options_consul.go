@@ -130,9 +130,6 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 	case len(password) > auth.MaxPasswordBytes: // root may have this password from etcd
 		p.warn("--%s: as in older releases of etcd, only the first %d bytes of the password are checked; give root a shorter one", flag, auth.MaxPasswordBytes)
 	}
-	if file.IsMarked && node.HasMember(o.DataDir) {
-		p.warn("--%s: %s", flag, cmdline.MarkAdvice)
-	}
 	p.warnInvisible(flag, password)
 	return password
 }
