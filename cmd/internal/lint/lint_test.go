@@ -70,7 +70,7 @@ var layers = []layer{
 	{path: "wal", imports: []string{"wal", "internal/invariant"}},
 	{path: "wal/faults", imports: nil},
 	{path: "docs/examples", imports: []string{"wal", "transport"}},
-	{path: "internal", imports: []string{"internal/invariant"}},
+	{path: "internal", imports: []string{"internal/invariant", "internal/logs"}},
 	{path: "transport", imports: []string{"internal", "transport", "wal/durable"}},
 	{path: "internal/client", imports: []string{"kernel", "transport"}},
 	{path: "internal/subtree", imports: []string{"kernel", "internal/client", "node/changes"}},
