@@ -112,7 +112,7 @@ func (secret Secret) open(ctx context.Context, bucket, path string, dial dialFun
 		return nil, err
 	}
 	if _, err := s.credentials.Retrieve(ctx); err != nil {
-		return nil, fmt.Errorf("credentials: not found (%w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", err)
+		return nil, errNoCredentials(sharedConfig(cfg), err)
 	}
 	if path != "" {
 		s.prefix = path + "/"

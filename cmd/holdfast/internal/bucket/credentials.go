@@ -89,6 +89,17 @@ func runWithoutShell(command string) aws.CredentialsProvider {
 	}))
 }
 
+// errNoCredentials explains why the SDK has not obtained credentials. If the profile has none, cause concerns only the role that
+// the SDK has tried next.
+func errNoCredentials(p config.SharedConfig, cause error) error {
+	if hasCredentials(p) {
+		return fmt.Errorf("credentials: AWS profile %s: %w", p.Profile, cause)
+	}
+	return fmt.Errorf("credentials: not found: the AWS profile %s has no keys in %s, and there is no role (%w); "+
+		"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", cmp.Or(p.Profile, "default"),
+		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()), cause)
+}
+
 func errIncompleteCredentials(missing, present string) error {
 	return fmt.Errorf("credentials: secret %s is set, but %s is missing; set %s in the environment",
 		present, missing, keystore.EnvironmentName(missing))

@@ -129,7 +129,7 @@ func TestCredentialProcessNeedsNoShell(t *testing.T) {
 
 func TestUnusableCredentialsFailWithoutShowingSecrets(t *testing.T) {
 	for config, want := range map[string]string{
-		"": "credentials: not found",
+		"": "credentials: not found: the AWS profile default has no keys in ",
 		"[default]\naws_secret_access_key = topsecret":                          "partial credentials",
 		"[default]\nrole_arn = role\nsource_profile = typo":                     "typo",
 		`[default]` + "\n" + `credential_process = echo '{"Secret": topsecret'`: "not the expected JSON",

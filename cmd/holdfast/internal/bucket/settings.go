@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"strings"
 	"time"
 
 	"holdfast/transport/certs"
@@ -71,7 +72,8 @@ func loadConfig(ctx context.Context, options ...func(*config.LoadOptions) error)
 	}
 	profile = cmp.Or(profile, "default")
 	if err != nil {
-		return cfg, "", fmt.Errorf("AWS profile %s: %w; check the AWS variables and configuration files", profile, err)
+		oneLine := &redactedError{text: strings.Join(strings.Fields(err.Error()), " "), cause: err}
+		return cfg, "", fmt.Errorf("AWS profile %s: %w; check the AWS variables and configuration files", profile, oneLine)
 	}
 	if aws.IsCredentialsProvider(cfg.Credentials, new(processcreds.Provider)) && plainWords.MatchString(shared.CredentialProcess) {
 		cfg.Credentials = runWithoutShell(shared.CredentialProcess)

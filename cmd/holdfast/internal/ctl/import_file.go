@@ -19,6 +19,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
+	"holdfast/internal/stablejson"
 	"holdfast/internal/subtree"
 	"holdfast/internal/textfile"
 	"holdfast/kernel"
@@ -80,15 +81,27 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 	buffered := bufio.NewReader(input)
 	if start, _ := buffered.Peek(len(gzipMagic)); string(start) != gzipMagic { // ReadFile reports a read error
 		file, err := subtree.ReadFile(textfile.NewReader(buffered, maxExportBytes))
-		if _, notJSON := errors.AsType[*json.SyntaxError](err); notJSON || errors.Is(err, io.EOF) {
-			err = fmt.Errorf("the file is damaged, or is neither a snapshot nor an export: %w", err)
-		}
-		return nil, file, err
+		return nil, file, explainExportError(err)
 	}
 	stopProgress := showActivity(ctx, cmd, "Reading the snapshot")
 	defer stopProgress()
 	state, _, err := archive.Load(buffered)
 	return state, nil, err
+}
+
+// explainExportError describes an error of the JSON decoder in terms of the file. It returns other errors unchanged.
+func explainExportError(err error) error {
+	const damaged = "the file is damaged, or is neither a snapshot nor an export"
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s: %w", damaged, &stablejson.TypeError{Field: mismatch.Field, Value: mismatch.Value})
+	}
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("%s: %w", damaged, err)
+	}
+	if errors.Is(err, io.EOF) {
+		return errors.New(damaged + ": it is empty")
+	}
+	return err
 }
 
 // importWholeState replaces all keys of the cluster with those of a snapshot, and keeps their revisions.
