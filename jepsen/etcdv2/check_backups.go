@@ -13,6 +13,7 @@ const (
 	tableExists  = "already exists; nothing was changed"
 	fileExists   = "already exists in"
 	overQuota    = "and its quota is"
+	overMemory   = "do not fit in memory together"
 	allSkipped   = "all keys that differ are skipped"
 	cannotRemove = "cannot be removed"
 )
@@ -49,6 +50,7 @@ func checkBackups(r *jepsen.Run, _ jepsen.Limits) jepsen.Result {
 				"%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
 				r.Describe(o), o.BackupID, o.Error, r.Describe(b), b.Error)
 		case o.Op == jepsen.RestoreTable && rejected && b.Outcome == jepsen.OK && !strings.Contains(o.Error, overQuota) &&
+			!strings.Contains(o.Error, overMemory) &&
 			!(maySkip && strings.Contains(o.Error, allSkipped)) &&
 			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
 			c.Add(anomaly.LostBackup, o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
