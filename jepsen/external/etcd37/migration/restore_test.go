@@ -197,8 +197,9 @@ func requireRejected(t *testing.T, m *process.Node) (commands []string) {
 	require.EqualError(t, err, "exit status 1")
 	require.Contains(t, string(output), "because etcd has served from it")
 	require.Equal(t, before, checksums(t, m.DataDir))
-	for _, match := range regexp.MustCompile(` '([^']+)'`).FindAllStringSubmatch(string(output), -1) {
-		commands = append(commands, match[1])
+	// A command that has single quotes of its own is enclosed in double quotes.
+	for _, match := range regexp.MustCompile(` (?:'([^']+)'|"([^"]+)")`).FindAllStringSubmatch(string(output), -1) {
+		commands = append(commands, match[1]+match[2])
 	}
 	require.Len(t, commands, 2, "%s", output)
 	return commands
