@@ -63,6 +63,8 @@ func (r *Request) release() {
 var (
 	headerAuthorization = []byte("Authorization")
 	headerConsulToken   = []byte("X-Consul-Token")
+	headerForwarded     = []byte(fasthttp.HeaderForwarded)
+	headerForwardedFor  = []byte(fasthttp.HeaderXForwardedFor)
 	tokenParameter      = []byte("token=")
 )
 
@@ -103,7 +105,7 @@ func (r *Request) Caller() node.Caller {
 
 // isForwarded reports whether a reverse proxy has marked the request, whose client may then be on any host.
 func (r *Request) isForwarded() bool {
-	return len(r.Header.Peek(fasthttp.HeaderXForwardedFor)) > 0 || len(r.Header.Peek(fasthttp.HeaderForwarded)) > 0
+	return len(r.Header.PeekCanonical(headerForwardedFor)) > 0 || len(r.Header.PeekCanonical(headerForwarded)) > 0
 }
 
 func (r *Request) overTLS() bool { return transport.IsTLS(acceptedConn(r.conn)) }

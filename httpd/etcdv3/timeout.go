@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+var headerTimeout = []byte("Grpc-Timeout")
+
 // timeoutUnits maps the last letter of a Grpc-Timeout header to its unit.
 var timeoutUnits = map[byte]time.Duration{
 	'H': time.Hour, 'M': time.Minute, 'S': time.Second, 'm': time.Millisecond, 'u': time.Microsecond, 'n': time.Nanosecond,
@@ -19,7 +21,7 @@ var timeoutUnits = map[byte]time.Duration{
 // deadlineOf returns the deadline that a request sets with its Grpc-Timeout header, such as "5S", or else the zero time.
 // A timeout of 0 has expired in gRPC, but is ignored by etcd's gateway.
 func deadlineOf(h *fasthttp.RequestHeader, isGateway bool) (time.Time, error) {
-	text := h.Peek("Grpc-Timeout")
+	text := h.PeekCanonical(headerTimeout)
 	if len(text) == 0 {
 		return time.Time{}, nil
 	}
