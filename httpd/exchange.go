@@ -75,9 +75,16 @@ func (r *Request) Exchange(ctx *fasthttp.RequestCtx, serve func(*Exchange) http.
 		e.body = uploadBody(framing, e.in)
 		e.ctx, e.cancel = context.WithCancel(c.lifetime)
 		c.setIdle()      // until the call is admitted, the connection only waits for its client
-		defer e.finish() // before the connection is used again, and also after a panic
-		return e.writeTrailers(serve(e)) == nil && e.keepAlive && e.ctx.Err() == nil
+		defer c.flushBy.Store(0)
+		return e.writeTrailers(e.run(serve)) == nil && e.keepAlive
 	}, func() {})
+}
+
+// run calls serve, and then stops reading. That must precede the trailers, after which the client may send its next request: if
+// that is large, it would be mistaken for too much pipelined data.
+func (e *Exchange) run(serve func(*Exchange) http.Header) http.Header {
+	defer e.finish() // also after a panic
+	return serve(e)
 }
 
 // Context returns a context that is canceled when the call has ended, or the client has disconnected. Before the end of the
@@ -133,11 +140,10 @@ func (e *Exchange) endBody() error {
 	return nil
 }
 
-// finish ends the use of the connection. If the request's body is incomplete, a Read may be waiting until the connection is
-// closed.
+// finish ends the call. If the request's body is incomplete, a Read may be waiting until the connection is closed.
 func (e *Exchange) finish() {
+	e.keepAlive = e.keepAlive && e.ctx.Err() == nil
 	e.cancel()
-	e.conn.flushBy.Store(0)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.finished = true

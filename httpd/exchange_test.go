@@ -2,8 +2,12 @@ package httpd
 
 import (
 	"context"
+	"encoding/binary"
+	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"holdfast/internal/bubble"
 
@@ -30,6 +34,38 @@ func TestCertificateIdentifiesUserOfGRPCOverHTTP1(t *testing.T) {
 		assert.Equal(t, "200 7", f.dial().putOverHTTP1(), "permission denied")
 		f.setAuth("PUT", "users/holdfast", `{"user":"holdfast","grant":["root"]}`)
 		assert.Equal(t, "200 0", f.dial().putOverHTTP1())
+	})
+}
+
+// slowWriter delays its caller after each write, as a busy scheduler may.
+type slowWriter struct{ net.Conn }
+
+func (c slowWriter) Write(p []byte) (int, error) {
+	defer time.Sleep(time.Millisecond) // of the bubble's clock
+	return c.Conn.Write(p)
+}
+
+type slowWriters struct{ net.Listener }
+
+func (l slowWriters) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return slowWriter{Conn: c}, err
+}
+
+func TestLargeGRPCCallMayFollowResponseImmediately(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFixture(t, Limits{})
+		ln, err := f.clients.Listen("client:1")
+		require.NoError(t, err)
+		go func() { assert.NoError(t, f.server.Serve(slowWriters{Listener: ln})) }()
+
+		c := dial(t, f.clients, "client:1")
+		message := strings.Repeat(putMessage[messagePrefixBytes:], maxPipelined) // the last value of a field counts
+		body := string(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message)))) + message
+		for range 3 {
+			resp, _ := c.roundTrip("POST", putMethod, body, "Content-Type: "+TypeGRPC)
+			require.Equal(t, "0", resp.Trailer.Get("Grpc-Status"))
+		}
 	})
 }
 
