@@ -72,7 +72,7 @@ func (secret Secret) credentials() (config.LoadOptionsFunc, error) {
 // hasCredentials reports whether a profile has keys, or specifies where to obtain them.
 func hasCredentials(p config.SharedConfig) bool {
 	return p.Credentials.HasKeys() ||
-		cmp.Or(p.CredentialProcess, p.SourceProfileName, p.CredentialSource, p.WebIdentityTokenFile, p.SSOAccountID) != ""
+		cmp.Or(p.CredentialProcess, p.SourceProfileName, p.CredentialSource, p.WebIdentityTokenFile, p.SSOAccountID, p.LoginSession) != ""
 }
 
 // plainWords matches a command that a shell would only split at its spaces.
