@@ -63,8 +63,8 @@ func (r *Request) release() {
 var (
 	headerAuthorization = []byte("Authorization")
 	headerConsulToken   = []byte("X-Consul-Token")
-	headerForwarded     = []byte(fasthttp.HeaderForwarded)
-	headerForwardedFor  = []byte(fasthttp.HeaderXForwardedFor)
+	headerForwarded     = []byte("Forwarded")
+	headerForwardedFor  = []byte("X-Forwarded-For")
 	tokenParameter      = []byte("token=")
 )
 

@@ -97,6 +97,8 @@ var notSent = map[string]string{
 	"Origin":                 "only browsers send it; package httpd tests that",
 	"Sec-Fetch-Site":         "only browsers send it; package httpd tests that",
 	"Sec-Fetch-Mode":         "only browsers and Node.js send it; package httpd tests that",
+	"Forwarded":              "only reverse proxies send it; package httpd tests that",
+	"X-Forwarded-For":        "only reverse proxies send it; package httpd tests that",
 	"X-Holdfast-Forwarded":   "only client agents send it",
 	"X-Holdfast-Client-Name": "only client agents send it",
 	"X-Holdfast-Client":      "only client agents send it",
