@@ -37,9 +37,6 @@ const (
 	chunkRequests = 3
 )
 
-// etcd's gateway passes on the content type of the call that it makes.
-var headerMetadataType, typeGRPC = []byte("Grpc-Metadata-Content-Type"), []byte(httpd.TypeGRPC)
-
 // methodsByPath indexes Methods by their gateway paths.
 var methodsByPath = sync.OnceValue(func() map[string]*Method {
 	index := map[string]*Method{}
@@ -101,7 +98,6 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	gatewayCall := s.newJSONCall(ctx, r, method, deadline)
 	first, hasResponse := gatewayCall.next()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
-	ctx.Response.Header.SetCanonical(headerMetadataType, typeGRPC)
 	switch {
 	case !hasResponse:
 		_ = gatewayCall.Close()

@@ -251,7 +251,6 @@ func TestGatewayUsesHeadersAsEtcdDoes(t *testing.T) {
 		for _, timeout := range []string{"1S", "0S", "99999999H"} {
 			resp, _ = post("/v3/kv/range", "Grpc-Timeout: "+timeout, key)
 			assert.Equal(t, http.StatusOK, resp.StatusCode, timeout)
-			assert.Equal(t, "application/grpc", resp.Header.Get("Grpc-Metadata-Content-Type"))
 		}
 		resp, _ = post("/v3/kv/range", "Grpc-Timeout: 1s", key)
 		assert.Equal(t, http.StatusBadRequest, resp.StatusCode)
