@@ -74,7 +74,7 @@ func (r *Request) Exchange(ctx *fasthttp.RequestCtx, serve func(*Exchange) http.
 		}
 		e.body = uploadBody(framing, e.in)
 		e.ctx, e.cancel = context.WithCancel(c.lifetime)
-		c.setIdle()      // until the call is admitted, the connection only waits for its client
+		c.setIdle() // until the call is admitted, the connection only waits for its client
 		defer c.flushBy.Store(0)
 		return e.writeTrailers(e.run(serve)) == nil && e.keepAlive
 	}, func() {})
