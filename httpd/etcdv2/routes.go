@@ -35,6 +35,10 @@ func API(n *node.Node) *httpd.API {
 	public := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve}
 	}
+	withTextErrors := func(route httpd.Route) httpd.Route {
+		route.Error = httpd.SendText
+		return route
+	}
 	accessRoute := func(c collection) httpd.Route {
 		return httpd.Route{
 			Path:       authPrefix + c.path,
@@ -65,7 +69,7 @@ func API(n *node.Node) *httpd.API {
 				Serve:      h.serveMembers,
 				NeedsReady: always,
 			},
-			public("/v2/machines", h.serveMachines),
+			withTextErrors(public("/v2/machines", h.serveMachines)),
 			public("/v2/stats/store", serveStats(h.storeStats)),
 			public("/v2/stats/self", serveStats(selfStats)),
 			public("/v2/stats/leader", serveStats(leaderStats)),
@@ -88,7 +92,7 @@ func API(n *node.Node) *httpd.API {
 				Serve:      serveUsage(httpd.NewQueue()),
 				NeedsReady: always,
 			},
-			public("/version", h.serveVersion),
+			withTextErrors(public("/version", h.serveVersion)),
 		},
 		Etcd:  true,
 		Error: sendMessage,
