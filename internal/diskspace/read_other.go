@@ -4,5 +4,5 @@ package diskspace
 
 import "errors"
 
-// Read is not implemented on this platform.
+// Read returns [errors.ErrUnsupported], because this platform has no statfs.
 func Read(string) (Space, error) { return Space{}, errors.ErrUnsupported }

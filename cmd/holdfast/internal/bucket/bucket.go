@@ -226,9 +226,10 @@ func (s *storage) Find(ctx context.Context, q backup.Query) iter.Seq2[backup.Fil
 					return
 				}
 			}
-			if input.ContinuationToken = next; next == nil {
+			if next == nil {
 				return
 			}
+			input.ContinuationToken = next
 		}
 	}
 }
