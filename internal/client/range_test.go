@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,18 +66,22 @@ func TestRangeRetriesSlowPageWithFewerKeys(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex // a timeout does not order a request's handler before that of its retry
 				var limits []int
 				client := inMemory(t, time.Second, func(w http.ResponseWriter, r *http.Request) {
 					var request struct {
 						Limit int `json:",string"`
 					}
 					assert.NoError(t, json.NewDecoder(r.Body).Decode(&request))
+					mu.Lock()
 					limits = append(limits, request.Limit)
+					isFirst := len(limits) == 1
+					mu.Unlock()
 					if request.Limit >= c.slowFrom {
 						<-r.Context().Done()
 						return
 					}
-					assert.NoError(t, EncodeV3(w, &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Key: []byte("a")}}, More: len(limits) == 1}))
+					assert.NoError(t, EncodeV3(w, &pb.RangeResponse{Kvs: []*mvccpb.KeyValue{{Key: []byte("a")}}, More: isFirst}))
 				})
 				err := client.RangeV3(t.Context(), &pb.RangeRequest{KeysOnly: c.keysOnly}, func(*pb.RangeResponse) {})
 				synctest.Wait()
