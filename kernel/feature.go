@@ -7,8 +7,8 @@ import (
 )
 
 // BuildFeatureLevel is the highest feature level whose commands this build can apply. Level 1 is the first release, and
-// includes every command so far. Level 2 doubles what a member's memory can hold; see [Capacity.At]. A cluster is at level 0
-// until its first leader has proposed a [RaiseFeatureLevel].
+// includes every command so far. Level 2 doubles what a member's memory can hold (see [Capacity.At]), and adds
+// [InitialRestoreID]. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
 //
 // A member stops at an entry that it cannot decode. So a new operation needs a new level (see [RequiredLevel], and
 // "Adding a command" in CONTRIBUTING.md). The leader raises the cluster's level when all members report a build that

@@ -27,6 +27,18 @@ const (
 	ChunkBytes    = 1 << 20
 )
 
+// InitialRestoreID identifies the restore that gives a new cluster its data. From InitialRestoreLevel on, that restore has ended once the
+// cluster version is set. A deposed leader that is still loading the data therefore cannot overwrite a client's write.
+const (
+	InitialRestoreID    = "initial"
+	InitialRestoreLevel = 2
+)
+
+// isTooLate reports whether a restore may no longer start or be committed; see InitialRestoreID.
+func (s *State) isTooLate(restoreID string) bool {
+	return restoreID == InitialRestoreID && s.version != "" && s.level >= InitialRestoreLevel
+}
+
 // MaxSourceBytes is the maximum length of [Swap.Source].
 const MaxSourceBytes = 1024
 
@@ -92,8 +104,8 @@ func (k *StageChunk) apply(s *State) Result {
 		return Result{} // a retry of the previous chunk
 	case isFirst && s.job.Running() && !s.job.allows(id):
 		return reject(CodeRestoreRunning, s.job.ID)
-	case isFirst && !s.job.allows(id):
-		return reject(CodeRestoreEnded, id) // it belongs to a job that has ended
+	case isFirst && (!s.job.allows(id) || s.isTooLate(id)):
+		return reject(CodeRestoreEnded, id) // it belongs to a job or a setup that has ended
 	case isFirst && staged != nil && !inProgress:
 		return reject(CodeRestoreRunning, staged.id)
 	case isFirst && staged == nil && !completed:
@@ -307,6 +319,9 @@ func (r *CommitRestore) apply(s *State) Result {
 
 	// The restore ends here, whether or not the swap succeeds.
 	s.staging = nil
+	if s.isTooLate(r.RestoreID) {
+		return reject(CodeRestoreEnded, r.RestoreID)
+	}
 	if problem := swap.invalidReason(staged); problem != "" {
 		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"io"
 	"time"
 
@@ -42,6 +43,13 @@ type Config struct {
 	// Config.JoinCredential, but only on encrypted peer connections. A cluster from etcd may need more than
 	// [auth.MaxPasswordBytes] for that, but a new cluster checks only that many.
 	InitialRootPassword string
+	// UsersFile, if not empty, is the path of a file that declares users and roles; see docs/guides/security.md. The members make the
+	// store match the content that a majority of the voters have. A new or restored cluster enables authentication before it serves a
+	// client. Root's password in the file replaces InitialRootPassword, which must be empty.
+	UsersFile string
+	// InitialData, if not nil, opens the archive from which a new cluster gets its keys, users and secrets. The first leader calls it
+	// until it has restored the archive, and only then does the cluster serve clients. It never changes an existing or restored cluster.
+	InitialData func(context.Context) (io.ReadSeekCloser, error)
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int
 }

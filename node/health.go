@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"holdfast/node/health"
-	"holdfast/node/internal/cluster"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 )
@@ -45,13 +44,15 @@ func (n *Node) Warnings() (list []string) {
 	if warnings := n.cfg.Replica.Warnings; warnings != nil {
 		list = warnings()
 	}
+	list = append(list, n.cfg.Users.Problems()...)
 	m := n.Member()
 	if m == nil {
 		return list
 	}
+	list = append(list, m.replica.Users().Pending()...)
 	list = append(list, m.Disk().Warnings()...)
 	if m.isUnexpectedlyOpen() {
-		list = append(list, cluster.OpenWarning)
+		list = append(list, n.cfg.OpenWarning())
 	}
 	if m.schedule != nil {
 		list = append(list, m.schedule.Warnings()...)
@@ -59,10 +60,12 @@ func (n *Node) Warnings() (list []string) {
 	return list
 }
 
-// isUnexpectedlyOpen reports whether this member serves without authentication, although it has Config.InitialRootPassword.
+// isUnexpectedlyOpen reports whether this member serves without authentication, although it has Config.InitialRootPassword or
+// Config.UsersFile.
 func (m *Member) isUnexpectedlyOpen() bool {
 	// A member that is still catching up may not have applied the entry that enables authentication.
-	return m.node.cfg.InitialRootPassword != "" && m.replica.Ready() && m.replica.Synced() && !m.replica.Access().Enabled
+	cfg := &m.node.cfg
+	return (cfg.InitialRootPassword != "" || cfg.UsersFile != "") && m.replica.Ready() && m.replica.Synced() && !m.replica.Access().Enabled
 }
 
 // CheckReady returns nil if this node is a member that is ready (see [timing.Assessment.CheckReady]), or a client agent of a

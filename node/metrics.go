@@ -57,7 +57,7 @@ type Stats struct {
 	Recoverable time.Time
 	// BackupStopped is the result of [holdfast/node/backup/schedule.Schedule.Stopped].
 	BackupStopped bool
-	// UnexpectedlyOpen is set if authentication is disabled, although this member has Config.InitialRootPassword.
+	// UnexpectedlyOpen is set if authentication is disabled, although this member has Config.InitialRootPassword or Config.UsersFile.
 	UnexpectedlyOpen bool
 }
 

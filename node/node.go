@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -13,11 +12,11 @@ import (
 	"time"
 
 	"holdfast/internal/fair"
-	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/bootstrap"
 	"holdfast/node/health"
 	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/declared"
 	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
 	"holdfast/node/load"
@@ -46,8 +45,8 @@ var (
 	// ErrCopy means that this node has a new peer address, and has found a process with its member ID at the registered
 	// address. Later starts at a new address fail too, until a [Recovery] or the step that the message describes.
 	ErrCopy = cluster.ErrCopy
-	// ErrOpenMember means that this member has run alone without authentication, although Config.InitialRootPassword and
-	// Config.BootstrapExpect now describe a new cluster that has it.
+	// ErrOpenMember means that this member has run alone without authentication, although Config.BootstrapExpect and
+	// Config.InitialRootPassword or Config.UsersFile now describe a new cluster that has it.
 	ErrOpenMember = cluster.ErrOpenMember
 )
 
@@ -103,6 +102,9 @@ func New(cfg Config) *Node {
 	}
 	cfg.Replica.Meter = load.NewMeter()
 	n := &Node{cfg: cfg, passwords: auth.NewChecker(cfg.BcryptCost), joined: make(chan struct{})}
+	if cfg.UsersFile != "" {
+		n.cfg.Users = declared.Open(cfg.UsersFile, n.passwords)
+	}
 	n.done, n.finish = context.WithCancelCause(context.Background())
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -114,6 +116,9 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
 	if len(cfg.ListenPeer) == 0 || len(cfg.PeerURLs) == 0 {
 		return errors.New("node: Config.ListenPeer and Config.PeerURLs are required; holdfast.Start provides defaults")
+	}
+	if n.cfg.InitialRootPassword != "" && n.cfg.UsersFile != "" {
+		return errors.New("node: Config.InitialRootPassword cannot be combined with Config.UsersFile")
 	}
 	cfg.Replica.ListLocation = n.listLocation
 	cfg.Replica.Backup = n.backupStatus
@@ -127,10 +132,12 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		if cfg.InitialRootHash, err = n.passwords.HashTruncated(password, fair.Client{}); err != nil {
 			return fmt.Errorf("initial root password: %w", err)
 		}
-		if cfg.JoinCredential.Authorization == "" { // the operator did not ask to send the password, so never expose it
-			basic := "Basic " + base64.StdEncoding.EncodeToString([]byte(access.RootName+":"+password))
-			cfg.JoinCredential = Credential{Authorization: basic, NeedsTLS: true}
+		if cfg.JoinCredential.Authorization == "" {
+			cfg.JoinCredential = cluster.RootCredential(password)
 		}
+	}
+	if n.cfg.InitialData != nil {
+		cfg.LoadInitialData = n.loadInitialData
 	}
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) || errors.Is(err, ErrSuperseded) { // shut down gracefully
@@ -154,6 +161,9 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	}
 	n.started.Store(true)
 	n.workers.Go(n.supervise)
+	if cfg.Users != nil {
+		go cfg.Users.Watch(n.ctx, n.cfg.Log.Module("auth")) // Close does not wait, because a read may hang
+	}
 	return nil
 }
 

@@ -150,7 +150,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 		return request.Reject(err)
 	}
 	defer m.upload.discard(file)
-	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), r.requester(), file)
+	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), rand.Text(), r.requester(), file)
 	if err != nil {
 		log.Warnf("restore: %v", err)
 		return err
@@ -171,7 +171,7 @@ func (r *Restore) requester() string {
 }
 
 // restoreFile verifies the archive in file, and replaces the contents of the store with it. requester is for display.
-func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, requester string, file *os.File) (archive.Meta, error) {
+func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, restoreID, requester string, file io.ReadSeeker) (archive.Meta, error) {
 	meta, info, err := archive.Verify(file)
 	if err != nil {
 		return meta, request.Reject(err)
@@ -183,7 +183,6 @@ func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, request
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, request.Reject(err)
 	}
-	restoreID := rand.Text()
 	stage := func(stager *kernel.Stager) (kernel.Swap, error) {
 		if failure := health.CheckRestore(m.Usage(), info.Size); failure != nil {
 			return kernel.Swap{}, failure
@@ -227,7 +226,7 @@ func (t bootstrapTarget) RestoreFile(path string) error {
 		return err
 	}
 	defer file.Close()
-	_, err = t.Member().restoreFile(context.Background(), replica.Internal(), "the bootstrap API", file)
+	_, err = t.Member().restoreFile(context.Background(), replica.Internal(), rand.Text(), "the bootstrap API", file)
 	return err
 }
 

@@ -27,7 +27,8 @@ func (m *Member) CurrentAccess() (*access.Access, error) {
 const AccessLimitAdvice = "nothing was changed; remove unused users, roles, permissions or tokens"
 
 // ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must
-// have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
+// have the root role before the change. If the change is invalid in that state, or affects an entry of Config.UsersFile, the
+// error is an *auth.Error.
 //
 // A change is computed from the current state, so only one of several concurrent changes can commit. A member therefore
 // proposes its changes in the order of arrival, and retries a change that conflicts with one from another member. It
@@ -53,7 +54,9 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		if err := m.node.Check(view.Access, c, Root); err != nil {
 			return nil, nil, err
 		}
-		after, err = change(view.Access)
+		if after, err = change(view.Access); err == nil {
+			err = m.node.cfg.Users.CheckChange(view.Access, after)
+		}
 		if err != nil {
 			return nil, nil, request.Reject(err)
 		}

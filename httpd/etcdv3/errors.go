@@ -85,6 +85,9 @@ func (c *call) statusOf(err error) error {
 			return rpctypes.ErrGRPCUserEmpty
 		}
 	}
+	if errors.Is(err, auth.ErrDeclared) { // etcd has no such error
+		return status.Error(codes.FailedPrecondition, err.Error())
+	}
 	for _, mapping := range statuses {
 		if errors.Is(err, mapping.err) {
 			return mapping.status

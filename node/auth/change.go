@@ -19,7 +19,7 @@ type Reason uint8
 const (
 	Invalid   Reason = iota // the change is incomplete, or changes nothing
 	NotFound                // a user, role or token does not exist
-	Conflict                // the item to add already exists, or the item to revoke was not granted
+	Conflict                // the item to add already exists, the item to revoke was not granted, or the item is declared in a file
 	Protected               // the root user or role cannot be changed in this way
 )
 
@@ -54,6 +54,14 @@ var RootRole = access.Role{
 
 var errRootRole = causedBy(ErrProtected, Protected, "Cannot modify role root: is root role.")
 
+// DeclaredAdvice ends the message of a [DeclaredError].
+const DeclaredAdvice = "change that file or its password files instead"
+
+// DeclaredError returns the error of a change to a user or role that the users file at path declares. kind is "user" or "role".
+func DeclaredError(kind, name, path string) error {
+	return causedBy(ErrDeclared, Conflict, "%s %q is declared in the users file %s; %s", kind, name, path, DeclaredAdvice)
+}
+
 // FindRole returns a stored role or RootRole. The error is an *Error.
 func FindRole(a *access.Access, name string) (*access.Role, error) {
 	if name == access.RootName {
@@ -76,9 +84,9 @@ func FindUser(a *access.Access, name string) (*access.User, error) {
 // allV2Keys are the patterns of the default guest role, for both reading and writing.
 var allV2Keys = []string{"/*"}
 
-// withoutDefaultGuest removes the guest role if it is exactly the one that etcd's v2 API creates. It may remain from an
+// WithoutDefaultGuest removes the guest role if it is exactly the one that etcd's v2 API creates. It may remain from an
 // earlier period with authentication, or from an import. Any other guest role is an operator's choice.
-func withoutDefaultGuest(a *access.Access) *access.Access {
+func WithoutDefaultGuest(a *access.Access) *access.Access {
 	guest := a.Role(access.GuestRole)
 	isDefault := guest != nil && slices.Equal(guest.Read, allV2Keys) && slices.Equal(guest.Write, allV2Keys) &&
 		len(guest.Ranges) == 0
@@ -99,7 +107,7 @@ func EnableWithoutGuests(a *access.Access) (*access.Access, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withoutDefaultGuest(enabled), nil
+	return WithoutDefaultGuest(enabled), nil
 }
 
 // SetEnabled enables or disables authentication. When it is first enabled, a guest role with full access is created

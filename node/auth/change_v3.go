@@ -23,6 +23,7 @@ var (
 	ErrNoRoot          = errors.New("the root user does not exist")
 	ErrNoRootRole      = errors.New("the root user does not have the root role")
 	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
+	ErrDeclared        = errors.New("the user or role is declared in the users file")
 )
 
 // Enable is a [Change] that enables authentication if it is disabled. Like [EnableWithoutGuests], it then leaves no
@@ -40,7 +41,7 @@ func Enable(a *access.Access) (*access.Access, error) {
 	}
 	next := *a
 	next.Enabled = true
-	return withoutDefaultGuest(&next), nil
+	return WithoutDefaultGuest(&next), nil
 }
 
 // Disable is a [Change] that disables authentication if it is enabled.

@@ -105,6 +105,15 @@ func (c *Checker) HashTruncated(password string, client fair.Client) (string, er
 	return etcdHashVersion + hash[len(hashVersion):], nil
 }
 
+// Matches reports whether a login with password would succeed for a user with this hash. The error may be ErrBusy.
+func (c *Checker) Matches(hash, password string, client fair.Client) (bool, error) {
+	if !c.queue.Acquire(client) {
+		return false, ErrBusy
+	}
+	defer c.queue.Release()
+	return IsSupportedHash(hash) && matches(hash, password), nil
+}
+
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
 func (c *Checker) Identify(a *access.Access, authorization []byte, client fair.Client) (Identity, error) {
 	if len(authorization) == 0 {

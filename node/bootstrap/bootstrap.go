@@ -220,8 +220,8 @@ func (b *Bootstrap) conflict(state State) ConflictError {
 func (b *Bootstrap) checkFlags(action string) error {
 	switch {
 	case action == JoinCluster:
-	case b.manager.HasInitialRootPassword():
-		return ConflictError("this server has --initial-root-password-file, so an unauthenticated request cannot choose the " +
+	case b.manager.Config().ExpectsAuth():
+		return ConflictError("this server has " + b.manager.Config().AuthFlag() + ", so an unauthenticated request cannot choose the " +
 			"administrator of its cluster; restart it without that flag, or create the cluster with --bootstrap-expect")
 	case b.manager.JoinsAtStart() && b.manager.Member() == nil: // it would create a second cluster
 		return ConflictError(

@@ -1,24 +1,20 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
 
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/replica"
-	"holdfast/node/internal/wait"
 
 	"github.com/hashicorp/go-hclog"
 )
 
-// This file keeps a cluster that is configured with an initial root password from forming without authentication. Only the first
-// leader applies that password, which leaves two ways to an open cluster:
+// This file keeps a cluster that is configured with an initial root password or a users file from forming without authentication. Only
+// the first leader enables it, which leaves two ways to an open cluster:
 //
-//   - The first leader lacks the password. Package formation creates no cluster of servers that disagree, and mayStartOpen stops
+//   - The first leader lacks the setting. Package formation creates no cluster of servers that disagree, and mayStartOpen stops
 //     that leader in any other cluster.
 //   - The new servers join a member that once ran alone, and so create no cluster. That member does not start with their
 //     settings (decideWithLog), and does not admit them if it has other settings (checkJoinsOpenMember).
@@ -27,17 +23,33 @@ import (
 // reports it as degraded.
 
 // ErrOpenMember means that a member has run alone without authentication, and is now expected to be part of a new cluster that
-// has an initial root password.
+// has authentication.
 var ErrOpenMember = errors.New("a single-member cluster without authentication")
 
 // adviceEnableAuth closes a running cluster.
 const adviceEnableAuth = "run 'holdfast user add root' and 'holdfast auth enable'"
 
-// OpenWarning is the warning of a member that has Config.InitialRootHash, while its cluster does not require authentication.
-const OpenWarning = "authentication is disabled, so every client has full access; --initial-root-password-file applies only to a new cluster; " +
-	adviceEnableAuth + " (see docs/guides/security.md), or remove the setting"
+// ExpectsAuth reports whether the node has a setting that enables authentication in a new cluster.
+func (c *Config) ExpectsAuth() bool { return c.InitialRootHash != "" || c.Users != nil }
 
-func (c *Config) hasRootPassword() bool { return c.InitialRootHash != "" }
+// AuthFlag returns the flag that makes ExpectsAuth true.
+func (c *Config) AuthFlag() string {
+	if c.Users != nil {
+		return "--users-file"
+	}
+	return "--initial-root-password-file"
+}
+
+// OpenWarning returns the warning of a member whose cluster does not require authentication, despite [Config.ExpectsAuth].
+func (c *Config) OpenWarning() string {
+	const problem = "authentication is disabled, so every client has full access; "
+	if c.Users != nil {
+		return problem + "--users-file enables it only in a new or restored cluster; " +
+			"give the clients their credentials, and run 'holdfast auth enable' (see docs/guides/security.md)"
+	}
+	return problem + "--initial-root-password-file applies only to a new cluster; " +
+		adviceEnableAuth + " (see docs/guides/security.md), or remove the setting"
+}
 
 // expectsClosedCluster reports whether a server's settings describe a new cluster of several servers with authentication.
 func expectsClosedCluster(hasRootPassword bool, expect int) bool {
@@ -46,7 +58,7 @@ func expectsClosedCluster(hasRootPassword bool, expect int) bool {
 
 // servesAloneAndOpen returns disk.servesAloneAndOpen. It may repair the log, so the data directory must be locked.
 func servesAloneAndOpen(cfg *Config, d disk) (bool, error) {
-	if !d.HasLog || !d.Identity.Standalone || !expectsClosedCluster(cfg.hasRootPassword(), cfg.BootstrapExpect) {
+	if !d.HasLog || !d.Identity.Standalone || !expectsClosedCluster(cfg.ExpectsAuth(), cfg.BootstrapExpect) {
 		return false, nil
 	}
 	stopped, err := replica.OpenStopped(datadir.RaftPath(cfg.DataDir), cfg.repairLog())
@@ -66,10 +78,14 @@ func (c *Config) repairLog() io.Writer {
 
 // errOpenMember returns the error for the start of a member that has disk.servesAloneAndOpen.
 func (c *Config) errOpenMember(self datadir.Identity) error {
-	return fmt.Errorf("start: %s holds %w from an earlier start; the other servers would join it, and --initial-root-password-file would have no effect; "+
+	enable := adviceEnableAuth
+	if c.Users != nil {
+		enable = "run 'holdfast auth enable'"
+	}
+	return fmt.Errorf("start: %s holds %w from an earlier start; the other servers would join it, and %s would not enable authentication; "+
 		"to create a new cluster without that data, run %s and start again; "+
 		"to keep the data, start this server once without --bootstrap-expect, and %s",
-		c.DataDir, ErrOpenMember, c.moveAsideCommand(self), adviceEnableAuth)
+		c.DataDir, ErrOpenMember, c.AuthFlag(), c.moveAsideCommand(self), enable)
 }
 
 // checkJoinsOpenMember returns an error if this member would turn the closed cluster that a server expects into an open one.
@@ -78,22 +94,7 @@ func (m *Member) checkJoinsOpenMember(server *status) error {
 	if !expectsClosedCluster(hasPassword, server.Expect) || !m.identity.Get().Standalone || m.replica.Access().Enabled {
 		return nil
 	}
-	return fmt.Errorf("%s is %w, so the --initial-root-password-file of %s would have no effect; to keep the data of %[1]s, %[4]s there; "+
+	return fmt.Errorf("%s is %w, so the --initial-root-password-file or --users-file of %s would not enable it; to keep the data of %[1]s, %[4]s there; "+
 		"to create a new cluster, restart %[1]s with an empty data directory and the settings of the other servers",
 		m.cfg.Name, ErrOpenMember, server.label(), adviceEnableAuth)
-}
-
-// mayStartOpen reports whether the first leader may complete the setup of its cluster without authentication. The majority that has
-// elected it must have no initial root password either. Any other voter that responds can object too.
-func (in *initializer) mayStartOpen(ctx context.Context) bool {
-	addrs, hasQuorum := in.replica.VotersWithRootPassword(ctx)
-	if len(addrs) == 0 {
-		return hasQuorum
-	}
-	slices.Sort(addrs)
-	in.cfg.Log.WarnRecurring("not creating the cluster", fmt.Sprintf(
-		"this member lacks the --initial-root-password-file of %s, so the cluster would have no authentication; set it on all members, and restart this one",
-		strings.Join(addrs, " and ")))
-	wait.Sleep(ctx, memberInterval)
-	return false
 }

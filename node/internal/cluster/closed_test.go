@@ -43,7 +43,7 @@ func TestServersThatDisagreeOnRootPasswordCreateNoCluster(t *testing.T) {
 		a := c.start("a", withPassword(both))
 		b := c.start("b", both)
 		a.waitForLog("b at b:2380 lacks this server's --initial-root-password-file")
-		b.waitForLog("this server lacks the --initial-root-password-file of a")
+		b.waitForLog("this server lacks the --initial-root-password-file or --users-file of a")
 		time.Sleep(time.Minute)
 		require.Nil(t, a.Member())
 		require.Nil(t, b.Member())

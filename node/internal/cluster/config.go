@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/logs"
 	"holdfast/kernel"
+	"holdfast/node/internal/declared"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/transport"
@@ -125,6 +126,11 @@ type Config struct {
 	// InitialRootHash, if not empty, is the password hash of root in a new cluster. If this member is the leader that completes
 	// the setup, it first enables authentication. Package node sets it.
 	InitialRootHash string
+	// Users, if not nil, is the node's users file. It also supplies the default of JoinCredential. Package node sets it.
+	Users *declared.File
+	// LoadInitialData, if not nil, is called on the first leader of a new cluster until it has completed a restore with
+	// [kernel.InitialRestoreID]. Package node sets it.
+	LoadInitialData func(context.Context) error
 	// CheckNoBackup, if not nil, returns an error if the backup location holds a backup or cannot be listed. BootstrapExpect
 	// then creates no cluster. Package node sets it.
 	CheckNoBackup func(context.Context) error

@@ -241,8 +241,8 @@ func (mgr *Manager) becomeMember(id datadir.Identity) (*Member, error) {
 	return member, nil
 }
 
-// HasInitialRootPassword reports whether Config.InitialRootHash is set.
-func (mgr *Manager) HasInitialRootPassword() bool { return mgr.cfg.InitialRootHash != "" }
+// Config returns the node's configuration, which the caller must not modify.
+func (mgr *Manager) Config() *Config { return &mgr.cfg }
 
 // NoCluster is the error message that an idle server returns for requests that need a cluster.
 const NoCluster = "not part of a cluster; see docs/reference/consul.md"

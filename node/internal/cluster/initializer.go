@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/kernel/access"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/members"
@@ -34,6 +33,8 @@ type initializer struct {
 	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
 	// start.
 	peerURLsRejected bool
+	// loadPause is the last pause after a failure to load the initial data.
+	loadPause time.Duration
 }
 
 // setUp runs in the background after a member starts. It proposes the commands that the log must
@@ -43,8 +44,8 @@ type initializer struct {
 //     of the initial configuration. A restored cluster has its members already.
 //  2. Every member publishes its own labels, settings, peer URLs, name and client URLs.
 //  3. The leader raises the feature level further, if all members respond and support that.
-//  4. If it has Config.InitialRootHash, the leader creates root and enables authentication, unless the cluster was restored.
-//  5. The leader sets the cluster version, unless it lacks a password that other voters have; see closed.go.
+//  4. The leader loads any initial data, creates the configured users, and enables authentication; see first_leader.go.
+//  5. The leader sets the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
 // first client write gets index 4, as in etcd.
@@ -161,32 +162,13 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	if !creating {
 		return nil
 	}
-	if command := in.enableAuthCommand(); command != nil {
-		return command
-	}
-	if !in.replica.Access().Enabled && !in.identity.Get().Restored && !in.mayStartOpen(ctx) {
-		return nil
-	}
-	return &kernel.SetClusterVersion{Version: apiVersion}
+	return in.creationCommand(ctx)
 }
 
-// enableAuthCommand returns the command that creates root and enables authentication in a cluster that is being created, or
-// nil. The command is conditional on the revision of the users, so a delayed copy of it changes nothing.
-func (in *initializer) enableAuthCommand() kernel.Command {
-	current := in.replica.Access()
-	// A restored cluster has no version either. Its leader was restored too, because no member can be added until then.
-	if in.cfg.InitialRootHash == "" || current.Enabled || in.identity.Get().Restored {
-		return nil
-	}
-	next := current.WithUser(access.User{Name: access.RootName, Password: in.cfg.InitialRootHash, Roles: []string{access.RootName}})
-	next.Enabled = true
-	return kernel.NewReplaceAccess(next)
-}
-
-// warnIfOpen logs a warning if the cluster does not require authentication, despite Config.InitialRootHash.
+// warnIfOpen logs a warning if the cluster does not require authentication, despite this member's settings.
 func (in *initializer) warnIfOpen() {
-	if in.cfg.InitialRootHash != "" && !in.replica.Access().Enabled {
-		in.cfg.Log.Warnf("%s", OpenWarning)
+	if in.cfg.ExpectsAuth() && !in.replica.Access().Enabled {
+		in.cfg.Log.Warnf("%s", in.cfg.OpenWarning())
 	}
 }
 

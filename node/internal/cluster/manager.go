@@ -102,7 +102,7 @@ func newManager(cfg Config) *Manager {
 		DataDir: cfg.DataDir,
 		Log:     cfg.Log,
 
-		HasRootPassword: cfg.hasRootPassword(),
+		HasRootPassword: cfg.ExpectsAuth(),
 	})
 	mgr.tracker.view.Store(&clusterView{})
 	return mgr

@@ -152,7 +152,8 @@ func (m *Member) replicaConfig(id datadir.Identity) replica.Config {
 		Fatal:          m.fatal,
 		Log:            m.cfg.Log.Module("replica"),
 
-		HasRootPassword: m.cfg.hasRootPassword(),
+		Setup: m.cfg.setup(),
+		Users: m.cfg.Users,
 		SaveLineage: func(l kernel.Lineage) error {
 			return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
 		},

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"strings"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"holdfast/internal/invariant"
 	"holdfast/internal/render"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/internal/replica"
 )
 
@@ -138,12 +140,30 @@ func (r *reconciler) requestThroughJoinList(ctx context.Context) error {
 		}
 		return err
 	}
-	err := r.mgr.requestAdmission(ctx, "" /* addr */, r.mgr.cfg.JoinCredential)
+	err := r.mgr.requestAdmission(ctx, "" /* addr */, r.mgr.cfg.joinCredential())
 	if errors.Is(err, errCredentialRejected) {
 		r.credentialErr = err
 		r.credentialErrAt = time.Now()
 	}
 	return err
+}
+
+// joinCredential returns Config.JoinCredential, or else root's current password in the users file.
+func (c *Config) joinCredential() Credential {
+	if c.JoinCredential.Authorization != "" || c.Users == nil {
+		return c.JoinCredential
+	}
+	password, _ := c.Users.RootPassword() // the node reports the error as a warning
+	if password == "" {
+		return Credential{}
+	}
+	return RootCredential(password)
+}
+
+// RootCredential returns the credential of a server that was not explicitly configured to send root's password. It is therefore never
+// sent in plaintext.
+func RootCredential(password string) Credential {
+	return Credential{Authorization: "Basic " + base64.StdEncoding.EncodeToString([]byte(access.RootName+":"+password)), NeedsTLS: true}
 }
 
 // logIfAlone logs, once, that this idle server has not found any other node.

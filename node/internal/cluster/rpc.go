@@ -78,7 +78,7 @@ type status struct {
 	HasData          bool               // an idle server holds data from a cluster
 	WasLearner       bool               // an idle server left its cluster as a learner
 	Acceptor         formation.Acceptor `json:",omitzero"`
-	// RootPassword reports whether the node has Config.InitialRootHash. Version 0.1.0 does not set it.
+	// RootPassword is the node's [Config.ExpectsAuth]. Version 0.1.0 does not set it.
 	RootPassword *bool `json:",omitzero"`
 	// The remaining fields are set only by members. If Ready is false, Auth may be false even though authentication is
 	// enabled.
@@ -200,7 +200,7 @@ func (mgr *Manager) status() *status {
 		Gossip:   mgr.cfg.StartGossip != nil,
 		Former:   mgr.formerID,
 
-		RootPassword: new(mgr.cfg.hasRootPassword()),
+		RootPassword: new(mgr.cfg.ExpectsAuth()),
 	}
 
 	s.Found = s.Cluster

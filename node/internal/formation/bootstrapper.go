@@ -266,9 +266,9 @@ func (b *Bootstrapper) checkRootPassword(p Peer) error {
 	case p.RootPassword == nil || *p.RootPassword == b.cfg.HasRootPassword:
 		return nil
 	case b.cfg.HasRootPassword:
-		return fmt.Errorf("%s at %s lacks this server's --initial-root-password-file, %s", p.Name, p.Addr, advice)
+		return fmt.Errorf("%s at %s lacks this server's --initial-root-password-file or --users-file, %s", p.Name, p.Addr, advice)
 	default:
-		return fmt.Errorf("this server lacks the --initial-root-password-file of %s at %s, %s", p.Name, p.Addr, advice)
+		return fmt.Errorf("this server lacks the --initial-root-password-file or --users-file of %s at %s, %s", p.Name, p.Addr, advice)
 	}
 }
 

@@ -176,4 +176,4 @@ func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 }
 
 // Service is the RPC service between members. Peers with a client agent certificate cannot connect to it.
-var Service = peer.Service{Proto: transport.ProtoControl, MaxRequestBytes: 256 << 10, MaxResponseBytes: 4 << 20}
+var Service = peer.Service{Proto: transport.ProtoControl, MaxRequestBytes: 1 << 20, MaxResponseBytes: 4 << 20}

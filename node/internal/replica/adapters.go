@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/request"
@@ -82,6 +83,27 @@ func (s healthSource) Certificate() health.Certificate {
 		return health.Certificate{}
 	}
 	return s.r.cfg.Certificate()
+}
+
+// declaringMember implements [declared.Member].
+type declaringMember struct{ *Replica }
+
+func (m declaringMember) Leader() (string, bool)         { return m.leader.addr() }
+func (m declaringMember) OtherVoters() []string          { return members.Addrs(m.Voters(), m.cfg.ID) }
+func (m declaringMember) PeerClient() peer.Client        { return m.cfg.peers() }
+func (m declaringMember) ElectionTimeout() time.Duration { return m.timing.ElectionTimeout() }
+
+func (m declaringMember) Access() (_ *access.Access, isNew bool) {
+	view := m.Applied()
+	return view.Access, view.ClusterVersion == ""
+}
+
+func (m declaringMember) Replace(ctx context.Context, command *kernel.ReplaceAccess) error {
+	result, err := m.Propose(ctx, Internal(), command)
+	if err == nil && result.Err != nil {
+		return result.Err
+	}
+	return err
 }
 
 // forwardFollower implements [forward.Follower].

@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/logs"
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/declared"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
 	"holdfast/node/internal/watch"
@@ -112,8 +113,10 @@ type Config struct {
 	SaveHadLog func([]uint64) error
 	// Datacenter is reported in [ClusterInfo].
 	Datacenter string
-	// HasRootPassword is reported to the first leader; see [Replica.VotersWithRootPassword].
-	HasRootPassword bool
+	// Setup is reported to the first leader; see [Replica.VoterSetups].
+	Setup Setup
+	// Users is the member's users file, or nil.
+	Users *declared.File
 	// ClearStandalone, if not nil, is called after each entry once the state is no longer [kernel.State.Standalone]. An
 	// error stops the member.
 	ClearStandalone func() error

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/declared"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
@@ -63,6 +64,7 @@ type Replica struct {
 	restores    *restoreSupervisor
 	snapshotter *snapshotter
 	disk        *DiskReserve
+	users       *declared.Reconciler
 
 	logEmptied       chan struct{}  // signals the last step of a snapshot install
 	raftRestartsDone chan struct{}  // closed when raft will not be restarted again
@@ -164,6 +166,7 @@ func (r *Replica) startBackgroundWork() {
 	r.wg.Go(func() { r.timing.SampleDiskWhileSlow(r.ctx) })
 	r.wg.Go(func() { rpc.Serve(r.ctx) })
 	r.wg.Go(r.campaignAfterRestart)
+	r.wg.Go(func() { r.users.Run(r.ctx) })
 	r.wg.Go(func() { r.handover.run(r.ctx) })
 	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
 	r.wg.Go(func() {
@@ -192,7 +195,8 @@ func (r *Replica) newRPCServer() *peer.Server {
 	resignMethod.Handle(s, r.exits.serveResign)
 	releaseMethod.Handle(s, r.serveRelease)
 	loadMethod.Handle(s, r.serveLoad)
-	rootPasswordMethod.Handle(s, r.serveRootPassword)
+	setupMethod.Handle(s, r.serveSetup)
+	r.users.Register(s)
 	r.health.Register(s)
 	r.auditor.Register(s)
 	return s
@@ -290,6 +294,7 @@ func (r *Replica) connectBackgroundWork() {
 		grown:    make(chan struct{}, 1),
 	}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
+	r.users = declared.NewReconciler(cfg.Users, declaringMember{Replica: r}, cfg.Log.Module("auth"))
 	r.auditor = health.NewAuditor(r.roster, r, cfg.Log)
 	r.health = health.NewChecker(r.ctx, health.Config{
 		Name:    cfg.Name,
@@ -372,6 +377,9 @@ func (r *Replica) connectRequestPaths() {
 
 // Health returns the cluster health checker.
 func (r *Replica) Health() *health.Checker { return r.health }
+
+// Users returns the component that applies the users file.
+func (r *Replica) Users() *declared.Reconciler { return r.users }
 
 // Roster returns this member's view of the other members. The caller must not modify its fields.
 func (r *Replica) Roster() *members.Roster { return r.roster }

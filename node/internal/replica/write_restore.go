@@ -37,16 +37,14 @@ const (
 func (r *Replica) Restore(
 	ctx context.Context, caller Caller, id string, stage func(*kernel.Stager) (kernel.Swap, error),
 ) error {
-	// Fail fast if there is no leader, because the steps below retry for a long time.
-	view, err := r.Linearizable(ctx)
-	if err != nil {
+	if err := r.prepareRestore(ctx, id); err != nil {
 		return err
 	}
 	stager := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
 	swap, err := stage(stager)
 	err = request.Reject(err) // staged data is not visible before the swap
 	if err == nil {
-		if swap.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
+		if swap.Origin != r.Applied().Lineage { // skip past any index that the source cluster may have issued since the backup
 			now := time.Now().UnixMicro()
 			swap.MinIndex = kernel.SuccessorIndex(swap.Index, swap.SavedAt, now)
 			swap.MinRevision = kernel.SuccessorIndex(tree.Index(swap.Revision), swap.SavedAt, now)
@@ -59,6 +57,16 @@ func (r *Replica) Restore(
 		return err
 	}
 	return r.abortInterruptedRestore(id, err)
+}
+
+// prepareRestore fails fast if there is no leader, because the steps of a restore retry for a long time. The initial restore precedes
+// all reads, so it instead discards what an earlier leader has staged.
+func (r *Replica) prepareRestore(ctx context.Context, id string) error {
+	if id == kernel.InitialRestoreID {
+		return r.endRestore(ctx, id)
+	}
+	_, err := r.Linearizable(ctx)
+	return err
 }
 
 // abortInterruptedRestore aborts a restore that has failed with cause, so that it does not block other restores until

@@ -3,8 +3,6 @@ package cmdline
 import (
 	"bufio"
 	"io"
-	"strings"
-	"unicode"
 
 	"holdfast/internal/textfile"
 )
@@ -24,7 +22,7 @@ const MarkAdvice = "the file's byte order mark is ignored, but earlier releases 
 // ReadPasswordFile reads the file of a flag such as --password-file.
 func ReadPasswordFile(path string) (PasswordFile, error) {
 	text, isMarked, err := textfile.ReadFileMarked(path, textfile.MaxSecretBytes)
-	return PasswordFile{Line: firstLine(string(text)), IsMarked: isMarked}, err
+	return PasswordFile{Line: textfile.FirstLine(string(text)), IsMarked: isMarked}, err
 }
 
 // ReadPassword returns the first line of a stream, as [ReadPasswordFile] does. It does not wait for the rest.
@@ -33,25 +31,5 @@ func ReadPassword(r io.Reader) (string, error) {
 	if err != nil && err != io.EOF {
 		return "", err
 	}
-	return firstLine(line), nil
-}
-
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(text, "\n")
-	return strings.TrimSuffix(line, "\r")
-}
-
-// InvisibleCharacters describes the characters of a password that an editor does not show, and that are missing when the
-// password is typed. It returns "" if there are none.
-func InvisibleCharacters(password string) string {
-	isInvisible := func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Cf) }
-	switch {
-	case strings.TrimSpace(password) != password:
-		return "the line begins or ends with white space, which is part of the password"
-	case strings.ContainsRune(password, 0):
-		return "the line contains null bytes, which are part of the password; if it is UTF-16, save it as UTF-8"
-	case strings.ContainsFunc(password, isInvisible):
-		return "the line contains an invisible character, which is part of the password"
-	}
-	return ""
+	return textfile.FirstLine(line), nil
 }

@@ -35,9 +35,9 @@ func TestFileAndStreamGiveTheSamePassword(t *testing.T) {
 		assert.Equal(t, row.want, piped)
 
 		if row.invisible == "" {
-			assert.Empty(t, InvisibleCharacters(piped))
+			assert.Empty(t, textfile.InvisibleCharacters(piped))
 		} else {
-			assert.Contains(t, InvisibleCharacters(piped), row.invisible)
+			assert.Contains(t, textfile.InvisibleCharacters(piped), row.invisible)
 		}
 	}
 }

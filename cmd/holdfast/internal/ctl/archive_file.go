@@ -1,28 +1,21 @@
 package ctl
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"os"
 	"strings"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
-	"holdfast/cmd/holdfast/internal/etcdfile"
-	"holdfast/internal/textfile"
-	"holdfast/node/backup/archive"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 
-	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
 )
-
-// stdioName is the file name that selects standard input or output.
-const stdioName = "-"
 
 // archiveOutput is the destination of an archive.
 type archiveOutput interface {
@@ -37,10 +30,10 @@ type archiveOutput interface {
 
 // createArchive opens the destination for an archive, and returns it with the writer for the command's messages.
 func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, messages io.Writer, err error) {
-	if name == stdioName {
+	if name == snapshotfile.StdioName {
 		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
-	location, err := parseFile(name)
+	location, err := snapshotfile.ParseName(name)
 	if err != nil {
 		return nil, cmd.Root().Writer, err
 	}
@@ -50,16 +43,6 @@ func createArchive(ctx context.Context, cmd *cli.Command, name string) (out arch
 		out, err = createAtomicFile(location.Path)
 	}
 	return out, cmd.Root().Writer, err
-}
-
-// parseFile parses the path or URL of an archive.
-func parseFile(name string) (bucket.Location, error) {
-	location, err := bucket.ParseLocation(name)
-	lacksFileName := location.Path == "" || strings.HasSuffix(location.Path, "/")
-	if location.Bucket != "" && lacksFileName {
-		err = errors.New("the URL has no file name; use the form s3://bucket/path/store.snap")
-	}
-	return location, err
 }
 
 // uploadedOutput buffers an archive in a temporary file and uploads it after verification, so that a slow bucket does
@@ -77,7 +60,7 @@ func createUpload(ctx context.Context, cmd *cli.Command, to bucket.Location) (*u
 	if err != nil {
 		return nil, err
 	}
-	file, err := copyToTemporary(strings.NewReader(""))
+	file, err := snapshotfile.CopyToTemporary(strings.NewReader(""))
 	if err != nil {
 		return nil, err
 	}
@@ -102,21 +85,6 @@ func createUpload(ctx context.Context, cmd *cli.Command, to bucket.Location) (*u
 
 func (u *uploadedOutput) commit() error { return u.put() }
 func (u *uploadedOutput) discard()      { _ = u.file.Close() }
-
-// download copies an object to a temporary file.
-func download(ctx context.Context, from bucket.Location) (*os.File, error) {
-	storage, err := bucket.Secret(bucket.Environment).Open(ctx, from.Bucket, "")
-	if err != nil {
-		return nil, err
-	}
-	defer storage.Close()
-	object, err := storage.Open(ctx, from.Path)
-	if err != nil {
-		return nil, err
-	}
-	defer object.Close()
-	return copyToTemporary(object)
-}
 
 // bucketOf returns the bucket of an S3 URL, and "" for any other name.
 func bucketOf(name string) string {
@@ -149,72 +117,21 @@ func (s *streamedOutput) commit() error { return nil }
 func (s *streamedOutput) discard()      {}
 func (s *streamedOutput) failed() bool  { return s.broken }
 
-// openSeekable opens a file so that it can be read more than once. Input from a pipe or a bucket is first copied to an
-// unlinked temporary file.
-func openSeekable(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	location, err := parseFile(name)
-	if err != nil {
-		return nil, err
+// newOpener returns an opener that uses the command's key file, and reports to its terminal.
+func newOpener(ctx context.Context, cmd *cli.Command) *snapshotfile.Opener {
+	return &snapshotfile.Opener{
+		KeyFile:  cmd.String(keyFileFlagName),
+		Stdin:    cmd.Root().Reader,
+		Activity: func(activity string) func() { return showActivity(ctx, cmd, activity) },
+		Warn:     func(format string, args ...any) { cmdline.Warn(cmd, format, args...) },
+		Note:     func(format string, args ...any) { cmdline.Note(cmd, format, args...) },
 	}
-	if location.Bucket != "" {
-		return download(ctx, location)
-	}
-	input := cmd.Root().Reader
-	if name != stdioName {
-		file, err := os.Open(location.Path)
-		if err != nil {
-			return nil, err
-		}
-		input = file
-	}
-	if file, isFile := input.(*os.File); isFile {
-		info, err := file.Stat()
-		if err != nil || info.Mode().IsRegular() || info.IsDir() {
-			return file, err
-		}
-		defer file.Close()
-	}
-	buffered := bufio.NewReaderSize(input, etcdfile.HeaderBytes)
-	header, err := buffered.Peek(etcdfile.HeaderBytes)
-	switch {
-	case err == nil && !beginsKnownFormat(header): // it may be endless, and would fill the disk
-		return nil, fmt.Errorf("the first %s are not the start of a snapshot or an export", humanize.IBytes(etcdfile.HeaderBytes))
-	case err != nil && err != io.EOF:
-		return nil, err
-	}
-	file, err := copyToTemporary(buffered)
-	if err != nil {
-		// Do not wrap, because callers strip the context from a PathError.
-		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), stripPath(err))
-	}
-	return file, nil
 }
 
-// gzipMagic begins Holdfast's snapshots, and compressed snapshots of etcd.
-const gzipMagic = "\x1f\x8b"
-
-// beginsKnownFormat reports whether header can be the start of a snapshot or an export.
-func beginsKnownFormat(header []byte) bool {
-	token, err := json.NewDecoder(textfile.NewReader(bytes.NewReader(header), maxExportBytes)).Token()
-	return err == nil && token == json.Delim('{') || etcdfile.IsDatabase(bytes.NewReader(header)) ||
-		bytes.HasPrefix(header, []byte(gzipMagic)) || bytes.HasPrefix(header, []byte(archive.EncryptedPrefix))
-}
-
-// copyToTemporary copies from to an unlinked temporary file, and returns the file positioned at the start.
-func copyToTemporary(from io.Reader) (*os.File, error) {
-	file, err := os.CreateTemp("", "holdfast-*.tmp")
-	if err != nil {
-		return nil, err
-	}
-	err = os.Remove(file.Name())
-	if err == nil {
-		_, err = io.Copy(file, from)
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+// showActivity is like showStatusLine for a step whose remaining work is unknown. It shows the elapsed time.
+func showActivity(ctx context.Context, cmd *cli.Command, activity string) (stop func()) {
+	began := time.Now()
+	return showStatusLine(ctx, cmd, func(context.Context) string {
+		return fmt.Sprintf("%s (%v)...", activity, time.Since(began).Round(time.Second))
+	})
 }

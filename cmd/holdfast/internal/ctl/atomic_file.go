@@ -2,10 +2,10 @@ package ctl
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/wal/durable"
 )
 
@@ -25,11 +25,11 @@ func createAtomicFile(name string) (*atomicFile, error) {
 	}
 	name, err := durable.ResolveLinks(name)
 	if err != nil {
-		return nil, stripPath(err)
+		return nil, snapshotfile.StripPath(err)
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.tmp") // mode 0600
 	if err != nil {
-		return nil, stripPath(err)
+		return nil, snapshotfile.StripPath(err)
 	}
 	return &atomicFile{File: f, name: name}, nil
 }
@@ -50,12 +50,4 @@ func (f *atomicFile) discard() {
 	// Cleanup is best effort and does not fail the command.
 	_ = f.Close()
 	_ = os.Remove(f.File.Name())
-}
-
-// stripPath strips the path from an fs.PathError, for callers whose message already includes it.
-func stripPath(err error) error {
-	if path, ok := errors.AsType[*fs.PathError](err); ok {
-		return path.Err
-	}
-	return err
 }

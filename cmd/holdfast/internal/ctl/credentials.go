@@ -11,6 +11,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
+	"holdfast/internal/textfile"
 
 	"github.com/urfave/cli/v3"
 	"golang.org/x/term"
@@ -69,7 +70,7 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 		if err != nil {
 			return "", commandError("password", "--"+flag, err, "specify a readable file with the password on its first line")
 		}
-		advice := cmdline.InvisibleCharacters(file.Line)
+		advice := textfile.InvisibleCharacters(file.Line)
 		switch {
 		case file.Line == "":
 			advice = "the first line of the file is empty"
@@ -123,7 +124,7 @@ func newPassword(cmd *cli.Command) (string, error) {
 	if err != nil {
 		return "", commandError("new password", "standard input", err, "pipe the password to the command")
 	}
-	if invisible := cmdline.InvisibleCharacters(line); invisible != "" {
+	if invisible := textfile.InvisibleCharacters(line); invisible != "" {
 		cmdline.Warn(cmd, "standard input: %s", invisible)
 	}
 	return line, nil

@@ -14,6 +14,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
+	"holdfast/node/auth"
 
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -53,6 +54,8 @@ func requestError(what string, c *client.Client, err error) error {
 			"check that the node is running and that --endpoints is its client URL")
 	case mayBeWrongCredentials(err):
 		return credentialsError(what, c, err)
+	case errors.As(err, &rejection) && strings.HasSuffix(rejection.Message, auth.DeclaredAdvice): // the status depends on the API
+		return codedError{error: logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err)), code: exitCondition}
 	case errors.As(err, &rejection) && includesAdvice(rejection):
 		return logs.EscapeError(fmt.Errorf("%s: %s: %w", what, rejection.Endpoint, err))
 	case errors.As(err, &rejection):

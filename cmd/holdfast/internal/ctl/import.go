@@ -490,7 +490,7 @@ func (m *wholeImport) load(ctx context.Context, state *kernel.State) error {
 	if err := m.replacement.saveCurrent(ctx); err != nil {
 		return err
 	}
-	file, err := temporaryArchive(ctx, m.cmd, state, 0, time.Now())
+	file, err := newOpener(ctx, m.cmd).TemporaryArchive(ctx, state, 0, time.Now())
 	if err == nil {
 		defer file.Close()
 		err = m.replacement.upload(ctx, file)

@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/migrate"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
@@ -45,7 +46,7 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return commandError("import", name, err, "nothing was changed; "+etcdfile.IncompatibleAdvice)
 	}
 	if err != nil {
-		return commandError("import", name, stripPath(err), keyAdvice(cmd, err, sourceAdvice))
+		return commandError("import", name, snapshotfile.StripPath(err), keyAdvice(cmd, err, sourceAdvice))
 	}
 	if state != nil && !selectsKeys(cmd) {
 		return importWholeState(ctx, cmd, c, name, state)
@@ -65,13 +66,13 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 		}
 		cmdline.Warn(cmd, "only v3 data is read from a data directory; to import v2 keys, start etcd and specify its URL")
 	}
-	input, err := openArchive(ctx, cmd, name)
+	input, err := newOpener(ctx, cmd).OpenArchive(ctx, name)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer input.Close()
 	if etcdfile.IsDatabase(input) {
-		contents, _, err := readEtcdFile(ctx, cmd, input)
+		contents, _, err := newOpener(ctx, cmd).ReadEtcd(input)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -79,7 +80,7 @@ func readSource(ctx context.Context, cmd *cli.Command, name string) (*kernel.Sta
 	}
 
 	buffered := bufio.NewReader(input)
-	if start, _ := buffered.Peek(len(gzipMagic)); string(start) != gzipMagic { // ReadFile reports a read error
+	if start, _ := buffered.Peek(len(snapshotfile.GzipMagic)); string(start) != snapshotfile.GzipMagic { // ReadFile reports a read error
 		file, err := subtree.ReadFile(textfile.NewReader(buffered, maxExportBytes))
 		return nil, file, explainExportError(err)
 	}

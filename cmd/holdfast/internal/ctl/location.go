@@ -16,6 +16,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/logs"
 	"holdfast/kernel"
@@ -84,7 +85,7 @@ func openLocation(ctx context.Context, cmd *cli.Command, name string) (_ *backup
 	}
 	storage, err := bucket.OpenLocation(ctx, name, "", bucket.Environment)
 	if err != nil {
-		return nil, l.explain(stripPath(err))
+		return nil, l.explain(snapshotfile.StripPath(err))
 	}
 	l.storage = replay.WithKeys(storage, func() (replay.Keys, error) { return keys, nil })
 	if l.catalog, err = replay.List(ctx, l.storage); err != nil {
@@ -215,7 +216,7 @@ func (l *backupLocation) explain(err error) error {
 		return logs.KeepLines(codedError{error: commandError(program.CommandName(l.cmd), l.name, err, advice), code: code})
 	case errors.Is(err, replay.ErrWrongKey):
 		advice = keyAdvice(l.cmd, err, advice) + `; if the keys are correct, "holdfast snapshot inspect --from" shows what can be recovered`
-	case mayBeIntact(err) || errors.As(err, new(keyFileError)):
+	case mayBeIntact(err) || errors.As(err, new(snapshotfile.KeyFileError)):
 		advice = l.accessAdvice(err, advice)
 	case errors.As(err, &unrecoverable):
 		advice = l.nearestAdvice(unrecoverable)

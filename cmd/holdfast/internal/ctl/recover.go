@@ -15,6 +15,7 @@ import (
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/render"
 	"holdfast/kernel"
@@ -157,7 +158,7 @@ func recoveryBackup(cmd *cli.Command) (node.BackupLocation, error) {
 	return node.BackupLocation{Name: name, Open: func(ctx context.Context) (backup.Storage, error) {
 		storage, err := bucket.OpenLocation(ctx, name, "" /* writer */, bucket.Environment)
 		if err != nil {
-			return nil, stripPath(err)
+			return nil, snapshotfile.StripPath(err)
 		}
 		return replay.WithKeys(storage, func() (replay.Keys, error) { return snapshotKeys(cmd) }), nil
 	}}, nil

@@ -184,7 +184,7 @@ func (r *replacement) saveToLocation(ctx context.Context) string {
 func (r *replacement) canRead(ctx context.Context, name string) bool {
 	stopProgress := showActivity(ctx, r.cmd, "Checking the saved data")
 	defer stopProgress()
-	file, err := openVerified(ctx, r.cmd, name)
+	file, err := newOpener(ctx, r.cmd).OpenVerified(ctx, name)
 	if errors.As(err, new(replay.KeyError)) {
 		cmdline.Warn(r.cmd, "saving an unencrypted copy too, because that snapshot cannot be read: %v; see --%s", err, keyFileFlagName)
 	}

@@ -20,6 +20,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
@@ -217,13 +218,13 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
 		return err
 	}
-	file, err := openSnapshot(ctx, cmd, args[0])
+	file, err := newOpener(ctx, cmd).OpenSnapshot(ctx, args[0])
 	if err != nil {
 		advice := snapshotFileAdvice(cmd, args[0], err)
 		if strings.HasPrefix(args[0], "s3://") && !strings.HasSuffix(args[0], replay.SnapshotSuffix) {
 			advice += "; " + adviceWholeBackup
 		}
-		return commandError("snapshot inspect", args[0], stripPath(err), advice)
+		return commandError("snapshot inspect", args[0], snapshotfile.StripPath(err), advice)
 	}
 	defer file.Close()
 	stopProgress := showActivity(ctx, cmd, "Verifying the snapshot")
@@ -236,7 +237,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		} else if errors.Is(err, syscall.EISDIR) {
 			advice = adviceWholeBackup
 		}
-		return commandError("snapshot inspect", args[0], stripPath(err), advice)
+		return commandError("snapshot inspect", args[0], snapshotfile.StripPath(err), advice)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		report := struct {

@@ -5,21 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"math"
-	"os"
-	"path"
 	"slices"
 	"strings"
 
-	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/inspect"
 	"holdfast/internal/client"
 	"holdfast/internal/logs"
-	"holdfast/node/backup/archive"
 	"holdfast/node/backup/replay"
 
 	"github.com/urfave/cli/v3"
@@ -38,23 +32,9 @@ func keyFileFlag() cli.Flag {
 	}
 }
 
-// keyFileError is an error of the key file itself.
-type keyFileError struct{ error }
-
-// errPlaintextInBucket is the error of an unencrypted file in a bucket that is not named like a scheduled snapshot.
-var errPlaintextInBucket = errors.New(string(replay.ErrNotEncrypted))
-
 // snapshotKeys reads the file of the keyFileFlag. The result is zero if the flag is not set.
 func snapshotKeys(cmd *cli.Command) (replay.Keys, error) {
-	name := cmd.String(keyFileFlagName)
-	if name == "" {
-		return replay.Keys{}, nil
-	}
-	keys, err := replay.ReadKeys(name)
-	if err != nil {
-		return keys, keyFileError{error: err}
-	}
-	return keys, nil
+	return snapshotfile.ReadKeys(cmd.String(keyFileFlagName))
 }
 
 // keyAdvice returns the advice for an error that concerns the keys, or fallback for any other error.
@@ -62,73 +42,16 @@ func keyAdvice(cmd *cli.Command, err error, fallback string) string {
 	setting := "--" + keyFileFlagName + " or " + cmdline.EnvName(keyFileFlagName)
 	remedy := "set " + setting + " to a copy of the members' key file, with both the old and the new key after a rotation"
 	switch {
-	case errors.Is(err, errPlaintextInBucket):
+	case errors.Is(err, snapshotfile.ErrPlaintextInBucket):
 		return "anyone who can write to the bucket could have created it; if you trust the file, download it and specify the local copy"
 	case errors.Is(err, replay.ErrNotEncrypted):
 		return "if the cluster encrypts this backup, the file may be forged; otherwise, unset " + setting
 	case errors.Is(err, replay.ErrWrongKey):
 		return remedy + " (no key in " + cmd.String(keyFileFlagName) + " matches)"
-	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(keyFileError)):
+	case errors.As(err, new(replay.KeyError)) || errors.As(err, new(snapshotfile.KeyFileError)):
 		return remedy
 	}
 	return fallback
-}
-
-// openVerified is like openDecrypted, but also checks that a file that is named like a scheduled snapshot holds that snapshot.
-func openVerified(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	file, err := openDecrypted(ctx, cmd, name)
-	named, isScheduled := replay.ParseSnapshot(path.Base(name))
-	if err != nil || !isScheduled {
-		return file, err
-	}
-	if err := named.Verify(io.NewSectionReader(file, 0, math.MaxInt64)); err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
-}
-
-// openDecrypted is like openSeekable, but decrypts an encrypted snapshot to an unlinked temporary file. With a key, a file must
-// be encrypted if it is in a bucket or is named like a scheduled snapshot. Other files need not be, because "snapshot save" does
-// not encrypt local files.
-func openDecrypted(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	keys, err := snapshotKeys(cmd)
-	if err != nil {
-		return nil, err
-	}
-	file, err := openSeekable(ctx, cmd, name)
-	if err != nil {
-		return nil, err
-	}
-	start := make([]byte, len(archive.EncryptedPrefix))
-	_, _ = file.ReadAt(start, 0) // an error recurs at the next read
-	_, isScheduled := replay.ParseSnapshot(path.Base(name))
-	location, _ := bucket.ParseLocation(name) // the file has been opened
-	hasKey := hasSnapshotKey(cmd)
-	switch {
-	case string(start) == archive.EncryptedPrefix || hasKey && isScheduled: // Decrypt distinguishes plaintext from damage
-	case !hasKey:
-		return file, nil
-	case location.Bucket != "": // a forged file could have a name that only resembles a scheduled snapshot's
-		return nil, errors.Join(errPlaintextInBucket, file.Close())
-	default:
-		cmdline.Note(cmd, "This file is not encrypted, so the key does not confirm its origin.")
-		return file, nil
-	}
-	defer file.Close()
-	plain, err := keys.Decrypt(ctx, file)
-	if err != nil {
-		return nil, err
-	}
-	if !isScheduled && location.Bucket != "" {
-		cmdline.Warn(cmd, "members do not use names like %s, so this file may be a copy of any snapshot that has the same key",
-			printableKey(path.Base(name)))
-	}
-	decrypted, err := copyToTemporary(plain)
-	if errors.As(err, new(*fs.PathError)) {
-		// Do not wrap, because callers strip the context from a PathError.
-		return nil, fmt.Errorf("decrypt to %s: %v", os.TempDir(), stripPath(err))
-	}
-	return decrypted, err
 }
 
 // hasSnapshotKey reports whether a key file is specified.
@@ -144,7 +67,7 @@ func noteUnencrypted(cmd *cli.Command, name string) {
 // checkSaveKey checks that "snapshot save" neither ignores the key on its command line, nor puts an unencrypted snapshot into the
 // bucket of the cluster's encrypted backup.
 func checkSaveKey(ctx context.Context, cmd *cli.Command, c *client.Client, name string) error {
-	location, err := parseFile(name)
+	location, err := snapshotfile.ParseName(name)
 	if err != nil {
 		return commandError("snapshot save", name, err, fileAdvice(name, "specify a file in a writable directory"))
 	}
@@ -198,7 +121,7 @@ func (l *backupLocation) encryptionOf(ctx context.Context, lineage *replay.Linea
 	case errors.Is(err, replay.ErrWrongKey):
 		state = "encrypted with a key that is not in " + l.cmd.String(keyFileFlagName)
 	default:
-		cmdline.Warn(l.cmd, "cannot tell whether lineage %s is encrypted: %s: %v", lineage.Name, name, stripPath(err))
+		cmdline.Warn(l.cmd, "cannot tell whether lineage %s is encrypted: %s: %v", lineage.Name, name, snapshotfile.StripPath(err))
 		return fileEncryption{}, ""
 	}
 	return result, fmt.Sprintf("The newest file of lineage %s is %s.\n", lineage.Name, state)

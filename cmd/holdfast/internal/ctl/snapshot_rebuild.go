@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/backup/archive"
@@ -128,7 +129,7 @@ func rebuildTarget(cmd *cli.Command) (replay.Target, error) {
 // hasBackupName reports whether a file, or the target of a link, is named like a scheduled snapshot or one of the log files.
 // It ignores the directory, because a location can have many paths.
 func hasBackupName(file string, catalog replay.Catalog) bool {
-	if location, err := parseFile(file); err == nil && location.Bucket == "" { // createArchive reports these errors
+	if location, err := snapshotfile.ParseName(file); err == nil && location.Bucket == "" { // createArchive reports these errors
 		if resolved, err := durable.ResolveLinks(location.Path); err == nil {
 			file = resolved
 		}

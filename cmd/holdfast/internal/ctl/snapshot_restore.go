@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/internal/client"
 	"holdfast/kernel"
@@ -68,9 +69,9 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	file, err := openSnapshot(ctx, cmd, args[0])
+	file, err := newOpener(ctx, cmd).OpenSnapshot(ctx, args[0])
 	if err != nil {
-		return commandError("snapshot restore", args[0], stripPath(err),
+		return commandError("snapshot restore", args[0], snapshotfile.StripPath(err),
 			"nothing was changed; "+snapshotFileAdvice(cmd, args[0], err))
 	}
 	defer file.Close()
@@ -80,7 +81,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	meta, info, err := archive.Verify(file)
 	stopProgress()
 	if err != nil {
-		return commandError("snapshot restore", args[0], stripPath(err),
+		return commandError("snapshot restore", args[0], snapshotfile.StripPath(err),
 			restoreAdvice(err, `specify a file created by "holdfast snapshot save"`))
 	}
 	r, err := confirmRestore(ctx, cmd, c, args[0], info)

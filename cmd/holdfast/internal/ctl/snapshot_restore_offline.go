@@ -10,6 +10,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/holdfast/internal/etcdfile"
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node"
@@ -89,7 +90,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		return err
 	}
 	var meta archive.Meta
-	file, err := openSnapshot(ctx, cmd, name)
+	file, err := newOpener(ctx, cmd).OpenSnapshot(ctx, name)
 	if err == nil {
 		defer file.Close()
 		stopProgress := showActivity(ctx, cmd, "Reading the snapshot")
@@ -102,7 +103,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		restore.State, err = data.Replace(restore.State)
 	}
 	if err != nil {
-		return commandError("snapshot restore", name, stripPath(err),
+		return commandError("snapshot restore", name, snapshotfile.StripPath(err),
 			restoreAdvice(err, snapshotFileAdvice(cmd, name, err)))
 	}
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"holdfast/cmd/holdfast/internal/snapshotfile"
 )
 
 // stackFile reverses a series of records that may not fit in memory. In its unlinked temporary file, each record is followed
@@ -21,7 +23,7 @@ const recordLengthBytes = 8
 
 // createStackFile returns an empty stack. The caller must close its file.
 func createStackFile() (*stackFile, error) {
-	file, err := copyToTemporary(strings.NewReader(""))
+	file, err := snapshotfile.CopyToTemporary(strings.NewReader(""))
 	if err != nil {
 		return nil, err
 	}
@@ -63,5 +65,5 @@ func (s *stackFile) writeTo(w io.Writer, separator string) error {
 }
 
 func temporaryFileError(err error) error {
-	return commandError("temporary file", os.TempDir(), stripPath(err), "set TMPDIR to a writable directory with free space")
+	return commandError("temporary file", os.TempDir(), snapshotfile.StripPath(err), "set TMPDIR to a writable directory with free space")
 }

@@ -43,6 +43,13 @@ func checkStart(cmd *cli.Command, o Options) error {
 		checkPorts(o.fullClientURLs(), "--listen-client-urls", running),
 		checkPorts(o.HTTPOnlyURLs, "--listen-client-http-urls", running),
 		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running))
+	if o.UsersFile != "" {
+		users := node.CheckUsersFile(o.UsersFile)
+		warnings = append(warnings, users.Notices...)
+		for _, problem := range users.Problems {
+			err = errors.Join(err, errors.New(problem))
+		}
+	}
 	if !o.OptionalOpsPort {
 		err = errors.Join(err, checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))
 	}

@@ -19,7 +19,7 @@ var (
 	// securityFlags lists the flags that determine who can connect, and how connections are protected.
 	securityFlags = slices.Concat(topLevelSecurityFlags, program.FlagNames(peerTLSFlags(flagBuilder{})), strings.Fields(
 		`cert-file key-file trusted-ca-file client-cert-auth client-crl-file client-cert-allowed-hostname auto-tls
-		encrypt initial-root-password-file join-credential-file`))
+		encrypt initial-root-password-file users-file join-credential-file`))
 	// allowLists lists the settings that restrict the names in certificates.
 	allowLists = strings.Fields(
 		`client-cert-allowed-cn client-cert-allowed-hostname peer-cert-allowed-cn peer-cert-allowed-hostname`)
@@ -87,7 +87,7 @@ func dropsProtection(flag, inFile string, override any) bool {
 // checkBitnamiPassword rejects the variables with which Bitnami's image of etcd enables authentication. Ignoring them
 // would create an open cluster. They have no effect on a member that has data.
 func (p *optionParser) checkBitnamiPassword(o *Options) {
-	if p.err != nil || o.InitialRootPassword != "" || o.Mode == node.ModeClient || o.hasMember() {
+	if p.err != nil || o.InitialRootPassword != "" || o.UsersFile != "" || o.Mode == node.ModeClient || o.hasMember() {
 		return
 	}
 	const flag = "initial-root-password-file"

@@ -67,6 +67,8 @@ func flags() []cli.Flag {
 				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			b.text("initial-root-password-file", "",
 				"`FILE` containing root's password; a new cluster starts with authentication enabled, and a new server joins with this password if it has peer TLS or --encrypt"),
+			b.text(usersFileFlag, "",
+				"YAML `FILE` that declares users and roles, which the members keep in effect; a new or restored cluster starts with authentication enabled, and a new server joins with root's password if it has peer TLS or --encrypt"),
 			b.boolean("client", "run as a client agent, which stores no data and proxies requests to the members"),
 			b.text("datacenter", node.DefaultDatacenter,
 				"cluster `NAME`; a node only joins nodes that use the same name"),
@@ -75,6 +77,7 @@ func flags() []cli.Flag {
 			b.text("dead-server-after", "",
 				"remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
 		}),
+		cmdline.Category("Initial data", initialDataFlags(b)),
 		cmdline.Category("Client TLS", tlsFlags(b)),
 		cmdline.Category("Peer security", []cli.Flag{
 			encryptFlag(b),

@@ -111,6 +111,8 @@ func nodeConfig(o *Options, env environment) node.Config {
 		MaxLearners:  o.MaxLearners,
 
 		InitialRootPassword: o.InitialRootPassword,
+		InitialData:         o.InitialData.opener(env.log),
+		UsersFile:           o.UsersFile,
 	}
 }
 

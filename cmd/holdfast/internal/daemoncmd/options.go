@@ -105,8 +105,10 @@ type Options struct {
 	LicenseKey          ed25519.PublicKey // nil disables license verification
 	Join, RetryJoin     []string          // host:port
 	InitialRootPassword string            // from --initial-root-password-file
-	JoinAuthorization   string            // Authorization header value, from --join-credential-file
-	Encrypt             [][]byte          // keys of gossip.KeyBytes bytes; a nil entry means "none" (see encryptFlag)
+	InitialData         InitialData
+	UsersFile           string
+	JoinAuthorization   string   // Authorization header value, from --join-credential-file
+	Encrypt             [][]byte // keys of gossip.KeyBytes bytes; a nil entry means "none" (see encryptFlag)
 
 	TLS certs.Options // TLS settings for client connections
 	// ExpiryWarning is how long before a certificate expires to start warning about it.
@@ -168,6 +170,7 @@ func (p *optionParser) options() Options {
 	p.apiOptions(&o)
 	p.secretOptions(&o)
 	o.Schedule = p.scheduleOptions(&o)
+	o.InitialData = p.initialData(&o)
 	p.tlsOptions(&o)
 	p.peerTLSOptions(&o)
 	if !cmd.IsSet("election-timeout") { // a long interval on its own is a harmless variation

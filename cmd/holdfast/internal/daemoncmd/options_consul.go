@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/internal/textfile"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
@@ -43,6 +44,7 @@ func (p *optionParser) consulOptions(o *Options) {
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
 	o.InitialRootPassword = p.initialRootPassword(o)
+	o.UsersFile = p.usersFile(o)
 	p.checkBitnamiPassword(o)
 	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
 		o.Name = o.peerHost()
@@ -117,7 +119,6 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 	}
 	file, err := cmdline.ReadPasswordFile(path)
 	password := file.Line
-	createsCluster := !o.hasMember() && o.Join == nil && o.RetryJoin == nil && o.InitialClusterState != stateExisting
 	switch {
 	case o.Mode == node.ModeClient:
 		p.fail(flag, "a client agent neither creates a cluster nor needs a password to join one", "use the flag only on members")
@@ -125,7 +126,7 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 		p.fail(flag, err.Error(), "specify a readable file with the password on its first line")
 	case password == "":
 		p.fail(flag, "the first line of the file is empty", "put the password on that line")
-	case len(password) > auth.MaxPasswordBytes && (createsCluster || len(access.RootName+password) > auth.MaxBytes):
+	case len(password) > auth.MaxPasswordBytes && (o.createsCluster() || len(access.RootName+password) > auth.MaxBytes):
 		p.fail(flag, fmt.Sprintf("the password is longer than %d bytes", auth.MaxPasswordBytes), "choose a shorter password")
 	case len(password) > auth.MaxPasswordBytes: // root may have this password from etcd
 		p.warn("--%s: as in older releases of etcd, only the first %d bytes of the password are checked; give root a shorter one", flag, auth.MaxPasswordBytes)
@@ -134,9 +135,14 @@ func (p *optionParser) initialRootPassword(o *Options) string {
 	return password
 }
 
+// createsCluster reports whether the node has no data, and cannot be joining an existing cluster.
+func (o *Options) createsCluster() bool {
+	return !o.hasMember() && o.Join == nil && o.RetryJoin == nil && o.InitialClusterState != stateExisting
+}
+
 // warnInvisible warns if the password in a flag's file differs from what an operator would type.
 func (p *optionParser) warnInvisible(flag, password string) {
-	if invisible := cmdline.InvisibleCharacters(password); invisible != "" {
+	if invisible := textfile.InvisibleCharacters(password); invisible != "" {
 		p.warn("--%s: %s", flag, invisible)
 	}
 }

@@ -65,6 +65,8 @@ func TestDaemonFlagsTakeEffect(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "n1",
 		DataDir:             "d",
+		UsersFile:           "users.yaml",
+		InitialData:         InitialData{Snapshot: "etcd.db"},
 		Datacenter:          "west",
 		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},

@@ -240,7 +240,7 @@ func (r *settingsReader) readEnvironment() (holdfastSettings, etcdSettings []set
 			continue // not a variable of etcd
 		case slices.Contains(known, name):
 			etcdSettings = append(etcdSettings, setting{name: name, value: value, from: fromEtcdVariable, where: variable})
-		case name == "initial-root-password-file": // ignoring it would create an open cluster
+		case name == "initial-root-password-file" || name == usersFileFlag: // ignoring it would create an open cluster
 			r.problem("%s is not a variable of etcd; use %s instead", variable, cmdline.EnvName(name))
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
 			// Not an error, because images of etcd set variables of their own, such as ETCD_BASE_DIR.

@@ -1,4 +1,4 @@
-package ctl
+package snapshotfile
 
 import (
 	"bufio"
@@ -9,26 +9,23 @@ import (
 	"io"
 	"math"
 	"os"
-	"strings"
 	"syscall"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/etcdfile"
 	"holdfast/internal/diskspace"
 	"holdfast/kernel"
 	"holdfast/node/backup/archive"
 
 	"github.com/klauspost/compress/gzip"
-	"github.com/urfave/cli/v3"
 	"golang.org/x/sys/unix"
 )
 
-// openArchive is like openVerified, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
+// OpenArchive is like OpenVerified, but decompresses a gzipped etcd database to a temporary file. Holdfast's archives
 // are gzipped too, and are returned as they are.
-func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	stopOpening := showActivity(ctx, cmd, "Reading the file") // may download, decrypt and verify it
-	file, err := openVerified(ctx, cmd, name)
+func (o *Opener) OpenArchive(ctx context.Context, name string) (*os.File, error) {
+	stopOpening := o.Activity("Reading the file") // may download, decrypt and verify it
+	file, err := o.OpenVerified(ctx, name)
 	stopOpening()
 	if err != nil {
 		return nil, err
@@ -49,12 +46,12 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 		return nil, err
 	}
 
-	stopProgress := showActivity(ctx, cmd, "Decompressing the etcd database")
+	stopProgress := o.Activity("Decompressing the etcd database")
 	defer stopProgress()
 	database, err := copyDatabase(content, declared)
 	if err != nil {
 		// Do not wrap, because callers strip the context from a PathError.
-		return nil, fmt.Errorf("decompress to %s: %v", os.TempDir(), stripPath(err))
+		return nil, fmt.Errorf("decompress to %s: %v", os.TempDir(), StripPath(err))
 	}
 	if info, err := file.Stat(); err == nil { // an etcd database has no other record of when it was saved
 		modified := unix.NsecToTimeval(info.ModTime().UnixNano())
@@ -81,7 +78,7 @@ func copyDatabase(content io.Reader, declared uint64) (*os.File, error) {
 
 	limit := min(declared+maxUnusedBytes, available)
 	limited := &io.LimitedReader{R: content, N: int64(limit)}
-	file, err := copyToTemporary(limited)
+	file, err := CopyToTemporary(limited)
 	if err != nil || limited.N > 0 {
 		return file, err
 	}
@@ -91,51 +88,31 @@ func copyDatabase(content io.Reader, declared uint64) (*os.File, error) {
 	return nil, errors.Join(fmt.Errorf("%w: the file is much larger than its header declares", etcdfile.ErrDamaged), file.Close())
 }
 
-// openSnapshot is like openArchive, but converts an etcd snapshot to an archive in a temporary file.
-func openSnapshot(ctx context.Context, cmd *cli.Command, name string) (*os.File, error) {
-	file, err := openArchive(ctx, cmd, name)
+// OpenSnapshot is like OpenArchive, but converts an etcd snapshot to an archive in a temporary file.
+func (o *Opener) OpenSnapshot(ctx context.Context, name string) (*os.File, error) {
+	file, err := o.OpenArchive(ctx, name)
 	if err != nil || !etcdfile.IsDatabase(file) {
 		return file, err
 	}
 	defer file.Close()
-	contents, info, err := readEtcdFile(ctx, cmd, file)
+	contents, info, err := o.ReadEtcd(file)
 	if err != nil {
 		return nil, err
 	}
-	return temporaryArchive(ctx, cmd, contents.State, contents.Term, info.ModTime())
+	return o.TemporaryArchive(ctx, contents.State, contents.Term, info.ModTime())
 }
 
-// temporaryArchive writes a state from an unknown cluster to an unlinked file, and returns it positioned at the start.
-func temporaryArchive(
-	ctx context.Context, cmd *cli.Command, state *kernel.State, term uint64, savedAt time.Time,
-) (*os.File, error) {
-	stopProgress := showActivity(ctx, cmd, "Converting the data")
+// TemporaryArchive writes a state from an unknown cluster to an unlinked file, and returns it positioned at the start.
+func (o *Opener) TemporaryArchive(ctx context.Context, state *kernel.State, term uint64, savedAt time.Time) (*os.File, error) {
+	stopProgress := o.Activity("Converting the data")
 	defer stopProgress()
-	file, err := copyToTemporary(strings.NewReader(""))
-	if err != nil {
-		return nil, err
-	}
 	snapshot := state.Snapshot()
-	err = archive.Write(file, snapshot, archive.NewMeta(snapshot, term, 0 /* cluster ID */, savedAt), ctx.Done())
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+	meta := archive.NewMeta(snapshot, term, 0 /* cluster ID */, savedAt)
+	return WriteTemporary(func(w io.Writer) error { return archive.Write(w, snapshot, meta, ctx.Done()) })
 }
 
-// showActivity is like showStatusLine for a step whose remaining work is unknown. It shows the elapsed time.
-func showActivity(ctx context.Context, cmd *cli.Command, activity string) (stop func()) {
-	began := time.Now()
-	return showStatusLine(ctx, cmd, func(context.Context) string {
-		return fmt.Sprintf("%s (%v)...", activity, time.Since(began).Round(time.Second))
-	})
-}
-
-// readEtcdFile reads an etcd database, and prints its warnings.
-func readEtcdFile(ctx context.Context, cmd *cli.Command, file *os.File) (*etcdfile.Contents, os.FileInfo, error) {
+// ReadEtcd reads an etcd database, and prints its warnings.
+func (o *Opener) ReadEtcd(file *os.File) (*etcdfile.Contents, os.FileInfo, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, nil, err
@@ -144,14 +121,14 @@ func readEtcdFile(ctx context.Context, cmd *cli.Command, file *os.File) (*etcdfi
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); errors.Is(err, syscall.EWOULDBLOCK) {
 		return nil, nil, errors.New("the database is in use; stop etcd first")
 	}
-	stopProgress := showActivity(ctx, cmd, "Reading the etcd database")
+	stopProgress := o.Activity("Reading the etcd database")
 	contents, err := etcdfile.Read(file, info.Size())
 	stopProgress()
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, warning := range contents.Warnings {
-		cmdline.Warn(cmd, "warning: %s", warning)
+		o.Warn("warning: %s", warning)
 	}
 	return contents, info, nil
 }

@@ -1,0 +1,56 @@
+package declared
+
+import (
+	"sync"
+
+	"holdfast/internal/fair"
+	"holdfast/kernel"
+	"holdfast/node/auth"
+)
+
+// password is the content of a password file. It remembers the results of bcrypt, which is too slow to repeat at every poll.
+type password struct {
+	text string
+
+	mu      sync.Mutex
+	results map[string]bool // of matches, by hash
+	hash    string          // a hash that matches, or ""
+}
+
+// matches reports whether the password is correct for a hash. The error may be [auth.ErrBusy].
+func (p *password) matches(checker *auth.Checker, hash string) (bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if result, known := p.results[hash]; known {
+		return result, nil
+	}
+	result, err := checker.Matches(hash, p.text, fair.Client{})
+	if err == nil {
+		p.remember(hash, result)
+	}
+	return result, err
+}
+
+// newHash returns a hash of the password. It is the same for each offer, so that the voters check it only once.
+func (p *password) newHash(checker *auth.Checker) (string, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hash == "" {
+		hash, err := checker.HashTruncated(p.text, fair.Client{})
+		if err != nil {
+			return "", err
+		}
+		p.remember(hash, true)
+	}
+	return p.hash, nil
+}
+
+func (p *password) remember(hash string, matches bool) {
+	if p.results == nil || len(p.results) > kernel.MaxMembers { // each member offers one hash at a time
+		p.results = map[string]bool{}
+	}
+	p.results[hash] = matches
+	if matches && p.hash == "" {
+		p.hash = hash
+	}
+}
