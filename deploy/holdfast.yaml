@@ -17,6 +17,7 @@ bootstrap-expect: 3
 retry-join: [10.0.0.1, 10.0.0.2, 10.0.0.3]
 
 # A new cluster starts with authentication enabled, and with this password for root. A new server joins with it.
+# To declare all users in a file instead, set users-file; see docs/guides/security.md.
 initial-root-password-file: /etc/holdfast/root.password
 
 # This machine's addresses. To listen on 0.0.0.0, also set advertise-client-urls and

@@ -46,6 +46,7 @@ func TestFormatOfLimits(t *testing.T) {
 		"nesting":          crossNestingLimits,
 		"random commands":  applyRandomCommands,
 		"lent memory":      crossLentMemory,
+		"initial restore":  crossEndOfSetup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := &pinnedLog{leader: newLeader(t)}
@@ -786,4 +787,21 @@ func crossNestingLimits(g *pinnedLog) {
 		{what: "operations at depth 128", size: 6080, command: readsAtDepth(128)},
 		{what: "comparisons of ranges", size: 196_608, command: rangeComparisons},
 	})
+}
+
+// crossEndOfSetup restores the initial data before and after the cluster version is set, at both levels.
+func crossEndOfSetup(g *pinnedLog) {
+	g.add(put("saved", "v", 0))
+	commands := restoreCommands(g.t, "initial", g.s.Copy(), Swap{})
+	for _, level := range []int{1, 2} {
+		for steps := range len(commands) + 1 {
+			g.s = New()
+			g.open(ClockSession{Term: 1})
+			g.add(&RaiseFeatureLevel{Level: level, Lineage: Lineage{1}})
+			for _, c := range slices.Insert(slices.Clone(commands), steps, Command(&SetClusterVersion{Version: "3.7.0"})) {
+				g.add(c)
+			}
+			g.pin("version after %d steps at level %d", steps, level)
+		}
+	}
 }

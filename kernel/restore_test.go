@@ -76,6 +76,23 @@ func TestRestoreIntoAnotherClusterPreservesData(t *testing.T) {
 	assert.Len(t, to.expire(1*clustertime.Second), 1)
 }
 
+// A deposed leader may still be loading the initial data when the cluster begins to serve clients.
+func TestInitialRestoreEndsWithSetup(t *testing.T) {
+	l := newLeader(t)
+	l.must(&RaiseFeatureLevel{Level: InitialRestoreLevel, Lineage: Lineage{1}})
+	commands := restoreCommands(t, InitialRestoreID, New(), Swap{})
+	chunk, commit := commands[0], commands[1]
+	l.must(chunk)
+	l.must(&SetClusterVersion{Version: "3.7.0"})
+	l.must(set("/acknowledged", "v"))
+	before := l.s.Snapshot().StateHash()
+	for _, late := range []Command{commit, chunk, commit} {
+		assert.Equal(t, CodeRestoreEnded, l.do(late).Err.Code)
+		assert.Zero(t, l.s.View().Restoring)
+	}
+	assert.Equal(t, before, l.s.Snapshot().StateHash())
+}
+
 // Whatever ends a restore before its swap leaves the store as it was.
 func TestRestoreRejectsInvalidCommands(t *testing.T) {
 	good := string(appendNodeRecord(nil, tree.Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
