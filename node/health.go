@@ -64,8 +64,7 @@ func (n *Node) Warnings() (list []string) {
 // Config.UsersFile.
 func (m *Member) isUnexpectedlyOpen() bool {
 	// A member that is still catching up may not have applied the entry that enables authentication.
-	cfg := &m.node.cfg
-	return (cfg.InitialRootPassword != "" || cfg.UsersFile != "") && m.replica.Ready() && m.replica.Synced() && !m.replica.Access().Enabled
+	return m.node.cfg.ExpectsAuth() && m.replica.Ready() && m.replica.Synced() && !m.replica.Access().Enabled
 }
 
 // CheckReady returns nil if this node is a member that is ready (see [timing.Assessment.CheckReady]), or a client agent of a

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"holdfast/kernel"
@@ -17,7 +18,7 @@ func (n *Node) loadInitialData(ctx context.Context) error {
 	}
 	began := time.Now()
 	n.cfg.Log.Infof("restore: reading the initial data")
-	file, err := n.cfg.InitialData(ctx)
+	file, err := n.openInitialData(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,4 +30,32 @@ func (n *Node) loadInitialData(ctx context.Context) error {
 	n.cfg.Log.Infof("restore: loaded the initial data, a snapshot of %s (%d bytes), in %v",
 		meta.Time.UTC().Format(time.RFC3339), meta.Size, time.Since(began).Round(time.Millisecond))
 	return nil
+}
+
+// openInitialData returns as soon as ctx is done, because a hung file system or a long conversion must not delay a shutdown.
+func (n *Node) openInitialData(ctx context.Context) (io.ReadSeekCloser, error) {
+	var file io.ReadSeekCloser
+	opened := make(chan error)
+	go func() {
+		var err error
+		if schedule := &n.cfg.Schedule; schedule.Location != "" { // that backup is more recent than the source, or is the source
+			err = schedule.CheckNoBackup(ctx)
+		}
+		if err == nil {
+			file, err = n.cfg.InitialData(ctx)
+		}
+		select {
+		case opened <- err:
+		case <-ctx.Done():
+			if err == nil {
+				_ = file.Close() // nothing was written
+			}
+		}
+	}()
+	select {
+	case err := <-opened:
+		return file, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }

@@ -132,6 +132,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		if cfg.InitialRootHash, err = n.passwords.HashTruncated(password, fair.Client{}); err != nil {
 			return fmt.Errorf("initial root password: %w", err)
 		}
+		n.cfg.InitialRootHash = cfg.InitialRootHash
 		if cfg.JoinCredential.Authorization == "" {
 			cfg.JoinCredential = cluster.RootCredential(password)
 		}

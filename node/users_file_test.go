@@ -73,7 +73,7 @@ func TestUsersFileOfMajorityApplies(t *testing.T) {
 
 		declare(t, leader, "users", onlyRoot+"- {name: app, absent: true}")
 		assert.EqualValues(t, 1, stored().Revision, "only the leader removes the user")
-		assert.Contains(t, strings.Join(followers[0].Health().Causes, "\n"), "is not in effect, because a majority")
+		assert.Contains(t, strings.Join(followers[0].Health().Causes, "\n"), "is not in effect, because it differs")
 
 		// Each password has its own majority, which need not include the leader.
 		declare(t, leader, "users", rootAndApp, "app", "a2")
@@ -164,27 +164,69 @@ type seekableBytes struct{ *bytes.Reader }
 
 func (seekableBytes) Close() error { return nil }
 
+// archiveOf returns a value for Config.InitialData.
+func archiveOf(t *testing.T, source *clustertest.Cluster) func(context.Context) (io.ReadSeekCloser, error) {
+	snapshot, err := source.Leader().Member().Snapshot(node.Embedder(), 0)
+	require.NoError(t, err)
+	var archive bytes.Buffer
+	require.NoError(t, errors.Join(snapshot.WriteArchive(&archive), snapshot.Close()))
+	return func(context.Context) (io.ReadSeekCloser, error) {
+		return seekableBytes{Reader: bytes.NewReader(archive.Bytes())}, nil
+	}
+}
+
+func TestCopyDoesNotServeWithPasswordsOfItsSource(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		source := clustertest.Start(t, clustertest.Config{})
+		enableAuth(t, source)
+		c := clustertest.New(t, clustertest.Config{})
+		n := c.Nodes[0]
+		n.Config.InitialData = archiveOf(t, source)
+		declare(t, c.Nodes, "users", onlyRoot)
+		n.Start()
+		declare(t, nil)
+		require.True(t, n.Member().Access().Enabled)
+		require.False(t, n.Member().Ready())
+		declare(t, c.Nodes, "root", "r1")
+		requirePassword(t, c, "root", "r1")
+	})
+}
+
+func TestHungSourceDoesNotDelayShutdown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := clustertest.New(t, clustertest.Config{}).Nodes[0]
+		source := make(chan struct{})
+		n.Config.InitialData = func(context.Context) (io.ReadSeekCloser, error) {
+			source <- struct{}{}
+			<-source
+			return nil, os.ErrNotExist
+		}
+		n.Start()
+		<-source
+		require.False(t, n.Member().Ready())
+		n.Stop()
+		close(source)
+	})
+}
+
 func TestInitialDataPrecedesUsersFileAndClients(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		source := clustertest.Start(t, clustertest.Config{})
 		changeAccess(t, source, auth.AddUser("migrated", ""))
 		changeAccess(t, source, auth.CreateRole(access.Role{Name: access.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}))
-		snapshot, err := source.Leader().Member().Snapshot(node.Embedder(), 0)
-		require.NoError(t, err)
-		var archive bytes.Buffer
-		require.NoError(t, errors.Join(snapshot.WriteArchive(&archive), snapshot.Close()))
+		open := archiveOf(t, source)
 
 		c := clustertest.New(t, clustertest.Config{Members: 3})
 		declare(t, c.Nodes, "users", onlyRoot, "root", "r1")
 		var isAvailable atomic.Bool
 		var reads atomic.Int64
 		for _, n := range c.Nodes {
-			n.Config.InitialData = func(context.Context) (io.ReadSeekCloser, error) {
+			n.Config.InitialData = func(ctx context.Context) (io.ReadSeekCloser, error) {
 				if !isAvailable.Load() {
 					return nil, os.ErrNotExist
 				}
 				reads.Add(1)
-				return seekableBytes{Reader: bytes.NewReader(archive.Bytes())}, nil
+				return open(ctx)
 			}
 			n.Start()
 		}

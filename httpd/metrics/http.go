@@ -137,7 +137,7 @@ var httpFamilies = slices.Concat([]family{
 		func(s *scrape) node.Gauge { return s.http.Proxied }),
 	[]family{
 		flagGauge("holdfast_auth_unexpectedly_disabled",
-			"Whether authentication is disabled, although this member has an initial root password.",
+			"Whether authentication is disabled, although this member has an initial root password or a users file.",
 			func(s *scrape) bool { return s.http.UnexpectedlyOpen }),
 		gauge("holdfast_v3_request_limit_bytes", "Maximum size of a v3 request on this node.",
 			func(s *scrape) uint64 { return uint64(s.v3Limits.RequestBytes) }),

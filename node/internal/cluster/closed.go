@@ -14,7 +14,7 @@ import (
 // This file keeps a cluster that is configured with an initial root password or a users file from forming without authentication. Only
 // the first leader enables it, which leaves two ways to an open cluster:
 //
-//   - The first leader lacks the setting. Package formation creates no cluster of servers that disagree, and mayStartOpen stops
+//   - The first leader lacks the setting. Package formation creates no cluster of servers that disagree, and first_leader.go stops
 //     that leader in any other cluster.
 //   - The new servers join a member that once ran alone, and so create no cluster. That member does not start with their
 //     settings (decideWithLog), and does not admit them if it has other settings (checkJoinsOpenMember).
@@ -26,8 +26,13 @@ import (
 // has authentication.
 var ErrOpenMember = errors.New("a single-member cluster without authentication")
 
-// adviceEnableAuth closes a running cluster.
-const adviceEnableAuth = "run 'holdfast user add root' and 'holdfast auth enable'"
+// adviceEnableAuth returns the steps that enable authentication in this node's running cluster.
+func (c *Config) adviceEnableAuth() string {
+	if c.Users != nil {
+		return "run 'holdfast auth enable'"
+	}
+	return "run 'holdfast user add root' and 'holdfast auth enable'"
+}
 
 // ExpectsAuth reports whether the node has a setting that enables authentication in a new cluster.
 func (c *Config) ExpectsAuth() bool { return c.InitialRootHash != "" || c.Users != nil }
@@ -45,10 +50,10 @@ func (c *Config) OpenWarning() string {
 	const problem = "authentication is disabled, so every client has full access; "
 	if c.Users != nil {
 		return problem + "--users-file enables it only in a new or restored cluster; " +
-			"give the clients their credentials, and run 'holdfast auth enable' (see docs/guides/security.md)"
+			"give the clients their credentials, and " + c.adviceEnableAuth() + " (see docs/guides/security.md)"
 	}
 	return problem + "--initial-root-password-file applies only to a new cluster; " +
-		adviceEnableAuth + " (see docs/guides/security.md), or remove the setting"
+		c.adviceEnableAuth() + " (see docs/guides/security.md), or remove the setting"
 }
 
 // expectsClosedCluster reports whether a server's settings describe a new cluster of several servers with authentication.
@@ -78,14 +83,10 @@ func (c *Config) repairLog() io.Writer {
 
 // errOpenMember returns the error for the start of a member that has disk.servesAloneAndOpen.
 func (c *Config) errOpenMember(self datadir.Identity) error {
-	enable := adviceEnableAuth
-	if c.Users != nil {
-		enable = "run 'holdfast auth enable'"
-	}
 	return fmt.Errorf("start: %s holds %w from an earlier start; the other servers would join it, and %s would not enable authentication; "+
 		"to create a new cluster without that data, run %s and start again; "+
 		"to keep the data, start this server once without --bootstrap-expect, and %s",
-		c.DataDir, ErrOpenMember, c.AuthFlag(), c.moveAsideCommand(self), enable)
+		c.DataDir, ErrOpenMember, c.AuthFlag(), c.moveAsideCommand(self), c.adviceEnableAuth())
 }
 
 // checkJoinsOpenMember returns an error if this member would turn the closed cluster that a server expects into an open one.
@@ -96,5 +97,5 @@ func (m *Member) checkJoinsOpenMember(server *status) error {
 	}
 	return fmt.Errorf("%s is %w, so the --initial-root-password-file or --users-file of %s would not enable it; to keep the data of %[1]s, %[4]s there; "+
 		"to create a new cluster, restart %[1]s with an empty data directory and the settings of the other servers",
-		m.cfg.Name, ErrOpenMember, server.label(), adviceEnableAuth)
+		m.cfg.Name, ErrOpenMember, server.label(), m.cfg.adviceEnableAuth())
 }

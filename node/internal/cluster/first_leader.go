@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -39,10 +40,7 @@ func (in *initializer) creationCommand(ctx context.Context) kernel.Command {
 	if command := in.enableAuthCommand(); command != nil {
 		return command
 	}
-	if !in.replica.Users().Initialize(ctx) {
-		return nil
-	}
-	if !in.replica.Access().Enabled && !in.mayStartOpen(ctx, others) {
+	if !in.hasDeclaredUsers(ctx, others) || !in.replica.Access().Enabled && !in.mayStartOpen(ctx, others) {
 		return nil
 	}
 	return &kernel.SetClusterVersion{Version: apiVersion}
@@ -91,19 +89,24 @@ func (in *initializer) enableAuthCommand() kernel.Command {
 	return kernel.NewReplaceAccess(next)
 }
 
+// hasDeclaredUsers reports whether the users file of a majority has been applied, or no voter has reported one. A restored cluster
+// would otherwise serve with the passwords in its snapshot, or with no authentication.
+func (in *initializer) hasDeclaredUsers(ctx context.Context, others map[string]replica.Setup) bool {
+	hasFile := func(s replica.Setup) bool { return s.UsersFile }
+	if in.cfg.Users == nil && !slices.ContainsFunc(slices.Collect(maps.Values(others)), hasFile) || in.replica.Users().Initialize(ctx) {
+		return true
+	}
+	in.cfg.Log.InfoRecurring("waiting for the users file", // many passwords take a while
+		"a majority of the voters must have the same valid --users-file, and the same password for root")
+	wait.Sleep(ctx, memberInterval)
+	return false
+}
+
 // mayStartOpen reports whether the leader may complete the setup without authentication. The majority that has elected it must have no
-// setting that requires authentication. Any other voter that responds can object too.
+// initial root password. Any other voter that responds can object too.
 func (in *initializer) mayStartOpen(ctx context.Context, others map[string]replica.Setup) bool {
-	const outcome = "have no authentication"
-	if in.cfg.Users != nil {
-		in.pause(ctx, "a majority of the voters must first have the same valid --users-file, and the same password for root")
-		return false
-	}
-	if in.lacks(ctx, others, func(s replica.Setup) bool { return s.UsersFile }, "--users-file", outcome) {
-		return false
-	}
-	return in.identity.Get().Restored ||
-		!in.lacks(ctx, others, func(s replica.Setup) bool { return s.RootPassword }, "--initial-root-password-file", outcome)
+	hasPassword := func(s replica.Setup) bool { return s.RootPassword }
+	return in.identity.Get().Restored || !in.lacks(ctx, others, hasPassword, "--initial-root-password-file", "have no authentication")
 }
 
 // lacks reports whether another voter has a setting, which this member lacks. If so, it logs the outcome of proceeding, and pauses.

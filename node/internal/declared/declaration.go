@@ -36,7 +36,7 @@ func (e encoded) decode() (*declaration, error) {
 	return &declaration{present: present, absent: absent}, errors.Join(presentErr, absentErr)
 }
 
-// digest identifies a declaration. The first encoding ends itself, so the concatenation is unambiguous.
+// digest identifies a declaration. The first encoding is self-delimiting, so the concatenation is unambiguous.
 func (e encoded) digest() string {
 	return fmt.Sprintf("%x", sha256.Sum256(slices.Concat(e.Present, e.Absent)))
 }

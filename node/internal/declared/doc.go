@@ -7,7 +7,7 @@
 // # Passwords
 //
 // The voters compare a digest of the declaration, which excludes the passwords, and then each password separately, so that one
-// missing file does not block the other users. A password leaves its process only as the bcrypt hash that the store would hold.
+// missing file does not block the other users. These messages carry a password only as the bcrypt hash that the store would hold.
 //
 // # Why the store does not flip
 //
@@ -18,5 +18,5 @@
 // # New clusters
 //
 // Authentication is enabled only before the cluster version is set, which is before any member serves a client. Package cluster
-// does not set the version until then.
+// does not set the version until an offer has been applied.
 package declared

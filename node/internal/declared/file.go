@@ -63,6 +63,11 @@ func Open(path string, checker *auth.Checker) *File {
 	f := &File{path: path, checker: checker, polled: make(chan struct{}, 1)}
 	first := f.read(&contents{parsed: &parsed{err: fs.ErrNotExist}})
 	first.isStable = true
+	for _, p := range first.passwords {
+		if p != nil {
+			p.isFromStart = true
+		}
+	}
 	f.latest.Store(first)
 	return f
 }
@@ -141,7 +146,7 @@ func (f *File) read(previous *contents) *contents {
 		}
 		text, err := f.readPassword(user.Name, c.passwordFiles[user.Name])
 		if err != nil {
-			c.problems = append(c.problems, fmt.Sprintf("%v; the password has no effect until that is corrected", err))
+			c.problems = append(c.problems, fmt.Sprintf("%v; the user keeps any stored password", err))
 			continue
 		}
 		if c.passwords[i] = known[user.Name]; c.passwords[i] == nil || c.passwords[i].text != text {

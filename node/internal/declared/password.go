@@ -5,12 +5,15 @@ import (
 
 	"holdfast/internal/fair"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 )
 
 // password is the content of a password file. It remembers the results of bcrypt, which is too slow to repeat at every poll.
 type password struct {
 	text string
+	// isFromStart is set if the file has had this text since the node started.
+	isFromStart bool
 
 	mu      sync.Mutex
 	results map[string]bool // of matches, by hash
@@ -31,8 +34,14 @@ func (p *password) matches(checker *auth.Checker, hash string) (bool, error) {
 	return result, err
 }
 
-// newHash returns a hash of the password. It is the same for each offer, so that the voters check it only once.
-func (p *password) newHash(checker *auth.Checker) (string, error) {
+// hashFor returns the hash of stored if it matches the password. stored may be nil. Any other result is the same for each call, so
+// that the voters check it only once.
+func (p *password) hashFor(checker *auth.Checker, stored *access.User) (string, error) {
+	if stored != nil {
+		if matches, err := p.matches(checker, stored.Password); matches || err != nil {
+			return stored.Password, err
+		}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hash == "" {

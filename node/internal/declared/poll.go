@@ -102,7 +102,7 @@ func (r *Reconciler) poll(ctx context.Context, b ballot) *tally {
 		return ballotMethod.Call(ctx, r.member.PeerClient(), addr, b)
 	})
 	for reply := range replies {
-		if reply.Err == nil {
+		if reply.Err == nil || hasResponded(reply.Err) { // an older build has no users file
 			t.add(reply.Value)
 		}
 		if t.accepts(b) {

@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,9 +43,9 @@ type Reconciler struct {
 	member Member
 	log    *logs.Logger
 
-	offering, deciding chan struct{} // semaphores
-	mayInitialize      atomic.Bool   // see Initialize
-	pending            atomic.Pointer[[]string]
+	offering, deciding           chan struct{} // semaphores
+	mayInitialize, isInitialized atomic.Bool   // see Initialize
+	pending                      atomic.Pointer[[]string]
 }
 
 // NewReconciler returns the reconciler of a member. file may be nil.
@@ -92,87 +93,88 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// Initialize allows this member, as the leader of a new cluster, to apply the file and enable authentication. The cluster must have
-// its initial data by then. Initialize also offers this member's file, and returns false if that should be repeated.
-func (r *Reconciler) Initialize(ctx context.Context) (isDecided bool) {
+// Initialize allows this member, as the leader of a new cluster, to apply offers. The cluster must have its initial data by then.
+// Initialize offers this member's file, if it has one, and reports whether any offer has been applied, including root's password.
+// Authentication is then enabled.
+func (r *Reconciler) Initialize(ctx context.Context) bool {
 	r.mayInitialize.Store(true)
-	return r.file == nil || r.reconcile(ctx)
+	if r.file != nil {
+		r.reconcile(ctx)
+	}
+	return r.isInitialized.Load()
 }
 
 // Pending describes the parts of this member's file that the leader has declined to apply.
 func (r *Reconciler) Pending() []string { return *r.pending.Load() }
 
-// reconcile offers the file to the leader if it differs from the store. It returns false if the result is not known yet.
-func (r *Reconciler) reconcile(ctx context.Context) (isDecided bool) {
+// reconcile offers the file to the leader if it differs from the store.
+func (r *Reconciler) reconcile(ctx context.Context) {
 	if !acquire(ctx, r.offering) {
-		return false
+		return
 	}
 	defer func() { <-r.offering }()
 	c := r.file.latest.Load()
 	if !c.isStable || !r.member.Replayed() {
-		return false
+		return
 	}
 	o, err := r.newOffer(ctx, c)
 	if err != nil {
-		return false // the member is stopping, or logins have filled the queue for hashing
+		return // the member is stopping, or logins have filled the queue for hashing
 	}
 	var result decision
 	if o != nil {
 		result, err = r.submit(ctx, o)
 	}
 
-	const cause = "because a majority of the voters do not have the same"
+	const cause = "is not in effect, because it differs from the files of most voters"
 	var pending []string
 	switch {
 	case result.Undecided:
-		return false
+		return
 	case err != nil:
 		pending = append(pending, fmt.Sprintf("users file: %s is not in effect: %v", r.file.path, err))
 	case result.Outvoted:
-		pending = append(pending, fmt.Sprintf("users file: %s is not in effect, %s users and roles in theirs", r.file.path, cause))
+		pending = append(pending, fmt.Sprintf("users file: %s %s", r.file.path, cause))
 	}
 	for _, name := range result.OutvotedUsers {
-		pending = append(pending, fmt.Sprintf("users file: the password of user %q is not in effect, %s password", name, cause))
+		pending = append(pending, fmt.Sprintf("users file: the password of user %q %s", name, cause))
 	}
 	pending = abbreviated(pending, "users file: %d more passwords are not in effect")
 	previous := *r.pending.Swap(&pending)
 	if len(previous) > 0 && len(pending) == 0 && c.declaration != nil {
 		r.log.Infof("users file: the store matches %s again", r.file.path)
 	}
-	return true
 }
 
-// newOffer returns the offer of c, or nil if c is invalid or would change nothing.
+// newOffer returns the offer of c, or nil if c is invalid or would change nothing. A new cluster waits for an offer even then.
 func (r *Reconciler) newOffer(ctx context.Context, c *contents) (*offer, error) {
 	if c.declaration == nil {
 		return nil, nil
 	}
 	current, isNew := r.member.Access()
-	enables := isNew && !current.Enabled
 	hashes := make([]string, len(c.passwords))
+	began := time.Now()
 	for i, p := range c.passwords {
-		if p == nil {
+		name := c.declaration.present.Users[i].Name
+		stored := current.User(name)
+		isRoot := name == access.RootName
+		// After a restart, checking thousands of passwords takes minutes. That is spread over many calls, so that it delays no change.
+		canWait := p != nil && p.isFromStart && stored != nil && !isNew && !isRoot
+		if p == nil || canWait && time.Since(began) > pollInterval {
 			continue
 		}
-		name := c.declaration.present.Users[i].Name
-		var isStored bool
-		err := ctx.Err()
-		if stored := current.User(name); stored != nil && err == nil {
-			isStored, err = p.matches(r.file.checker, stored.Password)
-		}
-		switch {
-		case err != nil:
-		case !isStored:
-			hashes[i], err = p.newHash(r.file.checker)
-		case enables && name == access.RootName: // see confirmsRoot
-			hashes[i] = current.User(name).Password
-		}
-		if err != nil {
+		hash, err := p.hashFor(r.file.checker, stored)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
+		if stored == nil || hash != stored.Password || isNew && isRoot { // see confirmsRoot
+			hashes[i] = hash
+		}
 	}
-	if _, changes := c.declaration.apply(current, hashes); len(changes) == 0 && !enables {
-		return nil, nil
+	if !isNew && cmp.Or(hashes...) == "" {
+		if _, changes := c.declaration.apply(current, hashes); len(changes) == 0 {
+			return nil, nil
+		}
 	}
 	return &offer{Revision: current.Revision, Declaration: c.encoded, Hashes: hashes}, nil
 }
@@ -226,30 +228,32 @@ func (r *Reconciler) decide(ctx context.Context, o offer) (result decision, _ er
 		}
 	}
 	next, changes := d.apply(current, hashes)
-	if isNew && !current.Enabled && d.confirmsRoot(hashes) {
+	initializes := isNew && d.confirmsRoot(hashes)
+	if initializes && !current.Enabled {
 		if next, err = auth.Enable(next); err != nil {
 			return result, err
 		}
 		changes = slices.Insert(changes, 0, "enabled authentication")
 	}
-	if len(changes) == 0 {
-		return result, nil
-	}
 
-	// The quota is not checked, because a full store must still be able to revoke access. access.MaxBytes bounds the excess.
-	err = r.member.Replace(ctx, kernel.NewReplaceAccess(next))
-	switch {
-	case errors.Is(err, kernel.ErrLimit):
-		return decision{}, fmt.Errorf("%w; remove unused users, roles or tokens", err)
-	case err != nil: // the users or the leader have changed, and the next offer finds out whether the command was applied
-		return undecided, nil
+	if len(changes) > 0 {
+		// The quota is not checked, because a full store must still be able to revoke access. access.MaxBytes bounds the excess.
+		switch err := r.member.Replace(ctx, kernel.NewReplaceAccess(next)); {
+		case errors.Is(err, kernel.ErrLimit):
+			return decision{}, fmt.Errorf("%w; remove unused users, roles or tokens", err)
+		case err != nil: // the users or the leader have changed, and the next offer finds out whether the command was applied
+			return undecided, nil
+		}
+		r.log.Infof("users file: %s", strings.Join(abbreviated(changes, "and %d more changes"), ", "))
 	}
-	r.log.Infof("users file: %s", strings.Join(abbreviated(changes, "and %d more changes"), ", "))
+	if initializes {
+		r.isInitialized.Store(true)
+	}
 	return result, nil
 }
 
 // confirmsRoot reports whether the hashes that a majority has accepted determine root's password. Otherwise, a restored cluster could
-// be closed with a password that anyone may have set.
+// serve with the password in its snapshot.
 func (d *declaration) confirmsRoot(hashes []string) bool {
 	i := slices.IndexFunc(d.present.Users, func(u access.User) bool { return u.Name == access.RootName })
 	return i >= 0 && (d.present.Users[i].Password == "" || hashes[i] != "")

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/textfile"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -146,7 +146,7 @@ func (d InitialData) opener(log *logs.Logger) func(context.Context) (io.ReadSeek
 		case errors.Is(err, replay.ErrSeveralLineages):
 			err = fmt.Errorf("%w; select one with --%s", err, initialLineageFlag)
 		case errors.As(err, new(replay.KeyError)) || errors.Is(err, snapshotfile.ErrPlaintextInBucket):
-			err = fmt.Errorf("%w; --%s must have the source's key if, and only if, the source is encrypted", err, initialKeyFlag)
+			err = fmt.Errorf("%w; set --%s to the key of an encrypted source, and omit it for any other", err, initialKeyFlag)
 		}
 		return nil, fmt.Errorf("%s: %w", cmp.Or(d.Snapshot, d.Backup), err)
 	}

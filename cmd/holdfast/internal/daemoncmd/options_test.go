@@ -65,8 +65,6 @@ func TestDaemonFlagsTakeEffect(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "n1",
 		DataDir:             "d",
-		UsersFile:           "users.yaml",
-		InitialData:         InitialData{Snapshot: "etcd.db"},
 		Datacenter:          "west",
 		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
@@ -175,6 +173,8 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		BackupDirs:          []string{"/srv/backup"},
 		JoinAuthorization:   "Bearer t",
 		InitialRootPassword: "secret",
+		UsersFile:           "users.yaml",
+		InitialData:         InitialData{Snapshot: "etcd.db"},
 		Datacenter:          "west",
 		ListenClientURLs:    []string{"http://10.0.0.1:1"},
 		V3Limits:            mvcc.Limits{TxnOps: 5},
