@@ -8,7 +8,7 @@ import (
 	"holdfast/sim/internal/note"
 )
 
-// drillName is the name of the machine on which recoveries, offline restores and split clusters run.
+// drillName is the name of the machine on which recoveries, offline restores, split clusters and first starts run.
 const drillName = "d1"
 
 // recoverCopy copies a member's disk to the drill machine, which recovers a new cluster from it and checks the result
@@ -64,6 +64,16 @@ func splitBrain(n *nemesis, f *injection) (string, func()) {
 	return "two separate clusters meet", nil
 }
 
+// firstStart makes the drill machine start a cluster from a snapshot, and check what it serves (see sim/guest/first_start.go). It is
+// interrupted like a split-brain drill.
+func firstStart(n *nemesis, f *injection) (string, func()) {
+	if !n.s.canDrill() {
+		return "", nil
+	}
+	n.s.startScript(f, drawEarlyInterruption)
+	return "a separate cluster starts from a snapshot", nil
+}
+
 // startScript starts a drill on an empty disk. The guest's role is the name of the fault's action. Unless the fault is
 // uninterrupted, draw chooses a failure at each interruptible step.
 func (s *scenario) startScript(f *injection, draw func(*rand.Rand) *diskFailure) {
@@ -75,6 +85,8 @@ func (s *scenario) startScript(f *injection, draw func(*rand.Rand) *diskFailure)
 		switch {
 		case kind == note.Progress:
 			d.Args[1] = string(data)
+		case kind == note.Probe:
+			s.w.reached(string(data))
 		case kind == note.Interruptible && f.Variant != fault.Uninterrupted:
 			seed := r.Uint64()
 			d.cond.failure = draw(r)

@@ -26,6 +26,7 @@ const (
 	forCapacity   purpose = "capacity"   // the capacity of a member; entity: machine and incarnation
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter
 	forTotalLoss  purpose = "total-loss" // seed of the world in which a backup is restored
+	forUsersFile  purpose = "users-file" // the versions of the users file, and when they reach each machine
 	forInterrupts purpose = "interrupts" // goroutine interrupt points; entity: machine and incarnation
 )
 

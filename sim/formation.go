@@ -77,7 +77,7 @@ const lateDivisor = 4
 func newFormation(s *scenario) *formation {
 	w := s.w
 	setup := &s.w.plan.Formation
-	startsSecured := setup.Mode == plan.FormHTTP || w.plan.HasInitialPassword()
+	startsSecured := setup.Mode == plan.FormHTTP || w.plan.StartsClosed()
 	f := &formation{s: s, w: w, removable: map[string]bool{}, secured: startsSecured && !w.plan.HasUsers()}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
@@ -201,7 +201,7 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 	m.node.life.To = f.w.Now()
 	removed := excuseOf(node.ErrSelfRemoved).covers(e, m.Output())
 	// The operator may have opened a cluster of one before the mistake added --bootstrap-expect.
-	refused := m.hasWrongFlags() && f.w.plan.HasInitialPassword() && excuseOf(node.ErrOpenMember).covers(e, m.Output())
+	refused := m.hasWrongFlags() && f.w.plan.StartsClosed() && excuseOf(node.ErrOpenMember).covers(e, m.Output())
 	excused := removed || refused || failedToReachJoinAddress(e, m.Output())
 	if m.Panicked() || !excused {
 		return false

@@ -36,6 +36,7 @@ type machine struct {
 	membership     membership
 	node           *nodeSetup // nil in a run without a formation
 	wrong          wrongFlags
+	users          usersCopy
 	renamed        bool // the member has had another name
 	// earlierIncarnations is the number of incarnations that ran the earlier version.
 	earlierIncarnations int
@@ -55,8 +56,9 @@ type machine struct {
 type process struct {
 	*engine.Process
 	m              *machine
-	started        int64              // when the process started
-	earlier        bool               // runs the earlier version
+	started        int64 // when the process started
+	earlier        bool  // runs the earlier version
+	hasUsersFile   bool
 	tookRole       bool               // has reported a role; set only in mixed-version runs
 	applied        bool               // has applied an entry
 	firstAppliedAt int64              // when it first did
@@ -88,7 +90,10 @@ type process struct {
 
 // start starts a new process on the machine.
 func (m *machine) start() {
-	p := &process{m: m, started: m.w.Now(), earlier: m.earlier()}
+	p := &process{m: m, started: m.w.Now(), earlier: m.earlier(), hasUsersFile: m.getsUsersFile()}
+	if p.hasUsersFile {
+		m.w.rollout.install(m)
+	}
 	m.Module, m.Env = 0, m.environment()
 	if p.earlier {
 		m.Module = 1
@@ -121,9 +126,7 @@ func (m *machine) environment() (env []string) {
 			Disk:   d.between(forCapacity, who, 1, p.MinCapacityBytes, 8*p.Knobs.QuotaBytes),
 		}
 	}
-	if member && p.HasInitialPassword() {
-		overrides["InitialRootPassword"] = jepsen.Root
-	}
+	m.addAuthSettings(overrides)
 	if m.node != nil { // the simulated peers have no TLS, so a server does not join with its initial password
 		overrides["JoinCredential"] = node.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
 	}

@@ -95,6 +95,7 @@ func actionOf(name fault.Action) action {
 		fault.Recover:          recoverCopy,
 		fault.Restore:          restoreCluster,
 		fault.SplitBrain:       splitBrain,
+		fault.FirstStart:       firstStart,
 	}[name]
 }
 
@@ -361,7 +362,9 @@ func (n *nemesis) allRegistered() bool {
 }
 
 func (f *injection) mayPreventElection() bool {
-	harmless := []fault.Action{fault.ClockStep, fault.ClockRate, fault.Location, fault.Recover, fault.Restore, fault.SplitBrain}
+	harmless := []fault.Action{
+		fault.ClockStep, fault.ClockRate, fault.Location, fault.Recover, fault.Restore, fault.SplitBrain, fault.FirstStart,
+	}
 	return !slices.Contains(harmless, f.Action)
 }
 

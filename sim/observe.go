@@ -71,6 +71,9 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	case note.ChangeAccepted:
 		err = p.notedChangeAccepted(b)
 	case note.Configuration:
+		if w.rollout != nil {
+			w.rollout.checker.noteVoters()
+		}
 		err = w.notedConfiguration(p, b)
 	case note.Table:
 		err = w.notedTable(p, b)
@@ -208,6 +211,9 @@ func (w *world) notedCommit(p *process, b []byte) error {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
 		err = errors.Join(err, w.clusterTime.check(p, a))
+		if w.rollout != nil {
+			err = errors.Join(err, w.rollout.checker.check(p, a))
+		}
 		w.applied = c.LogIndex
 		w.onEvent(fault.Commit, p.m)
 	}

@@ -90,6 +90,8 @@ func (s *scenario) readyForReadBack() bool {
 		return false
 	case w.formation != nil && !w.formation.settled() && !w.formation.settledWithLoss():
 		return false
+	case w.rollout != nil && !w.rollout.checker.hasConverged():
+		return false
 	}
 	return s.laggard() == nil && cluster.MembershipAgrees(w.evidence(nil, true))
 }

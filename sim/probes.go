@@ -5,6 +5,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/node"
+	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 )
 
@@ -76,6 +77,13 @@ const (
 	probeRebuiltTime          = "state rebuilt for a time"
 	probeContinuedUpload      = "upload checked for skipped entries"
 	probeTotalLoss            = "cluster restored after a total loss"
+	probeUsersApplied         = "users file applied"
+	probeUsersDiffer          = "users file applied while members differ"
+	probeUsersLeaderDiffers   = "users file applied by a leader that lacks it"
+	probeUsersPassword        = "users file changed a password"
+	probeUsersAfterRestore    = "users file applied again after a restore"
+	probeUsersOpen            = "users file added to an open cluster"
+	probeUsersConverged       = "users file converged after the faults"
 )
 
 // Probes returns the names of the member and host probes in display order. A probe that a sweep never reaches indicates
@@ -98,7 +106,10 @@ func Probes() []string {
 		probeV3Install, probeV3Expiry, probeSlowdown, probeCorrupted, probeCore, probeLeaderOutside,
 		probeRevert, probeImport, probeRepairSkipped, probeRepairConflict, probeRepairLeased, probeRevertResumed,
 		probeImportResumed, probeImportPartial, probeRevertNoSpace, probeRevertCompacted,
-		probeTimelyUpload, probeContinuedUpload, probePruned, probeExtraBase, probeBaseInRestore, probeRebuiltTime, probeTotalLoss)
+		probeTimelyUpload, probeContinuedUpload, probePruned, probeExtraBase, probeBaseInRestore, probeRebuiltTime, probeTotalLoss,
+		probeUsersApplied, probeUsersDiffer, probeUsersLeaderDiffers, probeUsersPassword, probeUsersAfterRestore, probeUsersOpen,
+		probeUsersConverged,
+		note.ProbeDataLoaded, note.ProbeLoaderDeposed, note.ProbeLeaderLacksSetting, note.ProbeRestoredClosed)
 }
 
 // LimitProbes returns the names of the probes for the store's limits. See package limits.

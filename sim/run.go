@@ -78,6 +78,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		w.logState()
 	}
 	finished := s.client.proc == nil && (s.client.Incarnation > 0 || len(d.Plan.Workloads) == 0)
+	if w.rollout != nil && finished && s.client.Incarnation > 0 && err == nil && !interrupted() {
+		w.rollout.checker.checkConverged()
+	}
 	if !s.idle(len(s.operators)) && s.rotation == nil {
 		w.memberRequests = nil // incomplete, because an operator is still running
 	}

@@ -51,7 +51,7 @@ type scenario struct {
 	client  *machine
 	// operators are the machines that send administrative requests, such as membership changes.
 	operators []*machine
-	// drill is the machine used by the "recover", "restore" and "split-brain" faults.
+	// drill is the machine used by the "recover", "restore", "split-brain" and "first-start" faults.
 	drill *machine
 	// drilling is set from the start of a drill until it has succeeded. recovered is set once a recovery drill has begun.
 	drilling, recovered bool
@@ -89,6 +89,9 @@ func newScenario(w *world, faults []fault.Fault, memberArgs []string) *scenario 
 	s.monitor = w.add(&machine{Machine: engine.Machine{Name: "p1", IP: "10.0.1.8"}, mayExit: true})
 	if w.plan.Knobs.Schedule.Enabled() && !w.toys {
 		w.location = newLocation(s)
+	}
+	if w.plan.HasUsersFile() && !w.toys {
+		w.rollout = newRollout(s)
 	}
 
 	if w.plan.Forms() {

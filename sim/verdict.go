@@ -173,7 +173,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		run.Addrs[loopbackAddr(m)] = m.Name
 		run.Clocks[m.Name] = m.clockReadings
 	}
-	run.InitialPassword = w.plan.HasInitialPassword()
+	run.InitialPassword = w.plan.StartsClosed()
 	w.nameAcceptedClones(run.Addrs)
 	if w.formation != nil {
 		w.formation.addEvidence(run)

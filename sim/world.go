@@ -53,6 +53,7 @@ type world struct {
 	formation *formation // nil if the cluster is static
 	core      *core      // nil unless liveness mode has chosen a core
 	location  *location  // nil if the members have no snapshot location
+	rollout   *rollout   // nil if the members have no users file
 	// dnsOutages counts the active DNS outages of each variant.
 	dnsOutages map[fault.Variant]int
 	// noFaultsUntil suppresses faults while a wiped member queries its peers for its identity.

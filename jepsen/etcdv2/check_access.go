@@ -9,7 +9,7 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// checkAccess checks that every change to users and roles was requested by an authorized client, that every
+// checkAccess checks that every change to users and roles was requested by an authorized client or a users file, that every
 // acknowledged change was applied, and that a restore installs the users and roles of its archive.
 func (k *permissionCheck) checkAccess() {
 	effect := make([]int, len(k.changes))
@@ -29,7 +29,7 @@ func (k *permissionCheck) checkAccess() {
 			continue
 		}
 		switch {
-		case k.assign(i, effect, map[int]bool{}), !k.run.Complete:
+		case k.assign(i, effect, map[int]bool{}), !k.run.Complete, s.followsUsersFile(before):
 		case mayCreateRoot && !before.Is.Enabled && s.Is.Enabled:
 			mayCreateRoot = false
 		default:

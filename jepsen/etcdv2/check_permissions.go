@@ -21,7 +21,7 @@ import (
 //   - A denial must be justified by permissions that the member may have had between the call
 //     and the return.
 //   - Users and roles change only at a client's request; see checkAccess.
-//   - A cluster with an initial root password serves nothing before authentication is enabled.
+//   - A cluster with an initial root password or a users file serves nothing before authentication is enabled.
 //   - Management requests have separate rules; see managed.
 //
 // An entry can contain commands both before and after a permission change. Their order is not reported, so both the
@@ -78,12 +78,16 @@ type permissionCheck struct {
 func (k *permissionCheck) checkStartsClosed() {
 	const never = math.MaxUint64
 	enabledAt := uint64(never)
-	firstChange := slices.IndexFunc(k.states, func(s accessState) bool { return !s.empty() })
+	firstChange := 1
+	// A users file enables authentication only when a majority has root's password.
+	for firstChange < len(k.states) && (k.states[firstChange].empty() || k.states[firstChange].followsUsersFile(k.states[firstChange-1])) {
+		firstChange++
+	}
 	switch {
-	case firstChange < 0:
+	case firstChange == len(k.states):
 	case k.states[firstChange].Is.Enabled:
 		enabledAt = k.states[firstChange].from
-	case k.states[firstChange].Is.Revision > 1:
+	case k.states[firstChange].Is.Revision > k.states[firstChange-1].Is.Revision+1:
 		return // the first report includes later changes
 	}
 	for _, history := range []jepsen.History{k.run.History, k.run.V3, k.run.Management} {
@@ -95,7 +99,7 @@ func (k *permissionCheck) checkStartsClosed() {
 			servedBefore := o.RaftIndex > 0 && o.RaftIndex < enabledAt
 			if servedBefore || enabledAt == never && !o.Op.Manages() {
 				k.c.Add(anomaly.UnauthorizedAccess, o.Key, o.Return,
-					"%s as %s was served before authentication was enabled, although all initial members had an initial root password",
+					"%s as %s was served before authentication was enabled, although all initial members had an initial root password or a users file",
 					k.run.Describe(o), describeUser(o.User))
 				return
 			}

@@ -73,6 +73,8 @@ const (
 	Restore Action = "restore"
 	// SplitBrain lets two separate clusters meet, and checks that the right one stops, or that neither does.
 	SplitBrain Action = "split-brain"
+	// FirstStart starts a separate cluster from a snapshot, with initial data or a users file, and checks what it serves.
+	FirstStart Action = "first-start"
 )
 
 // Variant is a form of an action.
@@ -214,7 +216,7 @@ const (
 	Outsider      Variant = "outsider" // an additional node starts with flags that must keep it out of the cluster
 )
 
-// Variants of Recover, Restore and SplitBrain. An interrupted recovery starts over, and the others repeat their last step.
+// Variants of Recover, Restore, SplitBrain and FirstStart. An interrupted recovery starts over, and the others repeat their last step.
 const (
 	Uninterrupted Variant = "uninterrupted"
 	WithPowerCut  Variant = "with-power-cut"

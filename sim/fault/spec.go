@@ -321,6 +321,7 @@ var specs = []Spec{
 	{Action: Recover, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 	{Action: Restore, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 	{Action: SplitBrain, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
+	{Action: FirstStart, Class: Maintenance, Variants: []Variant{Uninterrupted, WithPowerCut, WithDiskError}},
 }
 
 // Specs returns the descriptions of all actions. The caller must not modify the result.

@@ -9,6 +9,7 @@
 //	guest recover DRILL KNOBS
 //	guest restore DRILL KNOBS
 //	guest split-brain DRILL KNOBS
+//	guest first-start DRILL KNOBS
 //	guest total-loss LINEAGE KNOBS
 //	guest location
 //	guest client CONFIG

@@ -21,7 +21,7 @@ func main() {
 }
 
 func run(args []string) error {
-	const roles = "member, node, recover, restore, split-brain, total-loss, location, client, operator, or monitor"
+	const roles = "member, node, recover, restore, split-brain, first-start, total-loss, location, client, operator, or monitor"
 	if len(args) == 0 {
 		return fmt.Errorf("guest: missing role; expected %s", roles)
 	}
@@ -36,6 +36,8 @@ func run(args []string) error {
 		return restoreCluster(args[1:])
 	case "split-brain":
 		return splitBrain(args[1:])
+	case "first-start":
+		return firstStart(args[1:])
 	case "total-loss":
 		return totalLoss(args[1:])
 	case "location":

@@ -108,11 +108,18 @@ func (s *server) send(method, uri string, body []byte) (status int, response []b
 
 // sendOnce sends a request as root, without retries.
 func (s *server) sendOnce(method, uri string, body []byte, timeout time.Duration) (status int, response []byte, err error) {
+	return s.sendAs(jepsen.Root, method, uri, body, timeout)
+}
+
+// sendAs is like sendOnce for any user. An empty user is a guest.
+func (s *server) sendAs(user, method, uri string, body []byte, timeout time.Duration) (status int, response []byte, err error) {
 	var req fasthttp.Request
 	var resp fasthttp.Response
 	req.SetRequestURI("http://" + s.ip + ":2379" + uri)
 	req.Header.SetMethod(method)
-	req.Header.Set("Authorization", jepsen.Authorization(jepsen.Root))
+	if user != "" {
+		req.Header.Set("Authorization", jepsen.Authorization(user))
+	}
 	req.Header.SetContentType("application/json")
 	req.SetBody(body)
 	req.SetConnectionClose()

@@ -27,7 +27,7 @@ import (
 // meetingTime is long enough for two clusters to elect leaders, contact each other and react.
 const meetingTime = 3 * time.Second
 
-// host is a data directory of a split-brain drill, and the flags of its node. Hosts that do not run at the same time can have
+// host is a data directory of a split-brain or first-start drill, and the flags of its node. Hosts that do not run at the same time can have
 // the same name and address.
 type host struct {
 	name, ip, dir string
@@ -49,6 +49,8 @@ type host struct {
 	keepsLog bool
 	// unconfigured replaces all flags with the defaults, with which other hosts cannot reach the node.
 	unconfigured bool
+	// adjust, if not nil, adds other settings.
+	adjust func(*node.Config)
 	// mayStop is set if the node may be superseded. The drill fails whenever any other node exits.
 	mayStop bool
 	// enabled is set while the node is meant to run. It then starts again after an interruption.
@@ -99,6 +101,9 @@ func (d *splitDrill) configure(h *host, cfg *node.Config) {
 	if h.keepsLog {
 		cfg.Replica.TrailingBytes = 0 // the default, which no drill reaches
 		cfg.Schedule.Retain = 0
+	}
+	if h.adjust != nil {
+		h.adjust(cfg)
 	}
 	switch {
 	case h.unconfigured:

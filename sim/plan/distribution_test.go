@@ -61,6 +61,7 @@ func featuresOf(seed uint64) map[string]bool {
 		"CPU costs":            p.WorkTakesTime,
 		"priorities":           p.Priorities != Priorities{},
 		"misreads":             p.MisreadOneIn > 0,
+		"users file":           p.HasUsersFile(),
 		"preemption":           p.Preempts,
 	}
 	for _, workload := range suite.Workloads() {

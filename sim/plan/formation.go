@@ -85,12 +85,6 @@ func (p *Plan) drawFormation(s seed, mode string) {
 // Forms reports whether the nodes discover their cluster by gossip.
 func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 
-// HasInitialPassword reports whether p.InitialPassword applies. The clients must have credentials, or the operator of a formation
-// must disable authentication. The bootstrap API rejects a server with the password.
-func (p *Plan) HasInitialPassword() bool {
-	return p.InitialPassword && (p.HasUsers() || p.Forms()) && p.Formation.Mode != FormHTTP
-}
-
 // formationBounds returns the valid ranges of the formation's fields. In a static cluster, all must be zero.
 func (p *Plan) formationBounds() []bound {
 	f := &p.Formation

@@ -26,6 +26,8 @@ type Plan struct {
 	Formation Formation `json:"formation,omitzero"`
 	// InitialPassword gives all members --initial-root-password-file, if the rest of the plan allows it; see HasInitialPassword.
 	InitialPassword bool `json:"initial_password,omitempty"`
+	// UsersFile gives the members --users-file, and changes their files during the run; see HasUsersFile.
+	UsersFile bool `json:"users_file,omitempty"`
 	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
 	// delayed by up to an additional TailMax.
 	LatencyMinNanos int64 `json:"latency_min"`
@@ -245,6 +247,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.HasInitialPassword() {
 		lines = append(lines, "the members have an initial root password")
+	}
+	if p.HasUsersFile() {
+		lines = append(lines, "the members have a users file, whose versions reach them at different times")
 	}
 	if p.AimedRequests {
 		lines = append(lines, "clients aim requests at the nodes that faults affect")

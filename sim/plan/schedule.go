@@ -170,7 +170,7 @@ func enabledPercent(spec fault.Spec) int {
 		return 75
 	case fault.Silence, fault.Firewall, fault.BlackHole, fault.GradualSlowdown:
 		return 20 // their episodes are long, and liveness mode adds more of them
-	case fault.Recover, fault.Restore, fault.SplitBrain:
+	case fault.Recover, fault.Restore, fault.SplitBrain, fault.FirstStart:
 		return 30
 	}
 	if spec.ByOperator() || spec.Needs != "" {
@@ -496,7 +496,7 @@ func drawParameters(r *rand.Rand, f *fault.Fault, event fault.EventSpec) fault.P
 		return fault.Parameters{Operations: uniform[int64](r, 0, 250), ViaAPI: chance(r, 50)}
 	case fault.Partition, fault.Clog, fault.Reset, fault.DNSOutage, fault.Silence, fault.Firewall, fault.BlackHole,
 		fault.Stop, fault.Pause, fault.HungDisk, fault.DamageDisk, fault.ClockStall, fault.Location, fault.StaleLeader,
-		fault.TransferLeader, fault.ChangeMembers, fault.Mistake, fault.Restore, fault.SplitBrain:
+		fault.TransferLeader, fault.ChangeMembers, fault.Mistake, fault.Restore, fault.SplitBrain, fault.FirstStart:
 		return fault.Parameters{} // these actions have no intensity
 	}
 	panic(fmt.Sprintf("drawParameters has no case for the action %s", f.Action))

@@ -61,6 +61,7 @@ func fewerFeatures(d *sim.Decisions) []*sim.Decisions {
 		func(p *plan.Plan) { p.AimedRequests = false },
 		func(p *plan.Plan) { p.Formation.WrongFlags = false },
 		func(p *plan.Plan) { p.InitialPassword = false },
+		func(p *plan.Plan) { p.UsersFile = false },
 	} {
 		c := clone(d)
 		change(&c.Plan)

@@ -71,7 +71,7 @@ type Drill struct {
 // Arg encodes the drill as a command-line argument, in JSON.
 func (d Drill) Arg() string { return encode(d) }
 
-// Script describes a restore or split-brain drill and its progress.
+// Script describes a restore, split-brain or first-start drill and its progress.
 type Script struct {
 	// Seed determines the steps.
 	Seed uint64 `json:"seed"`
