@@ -18,6 +18,7 @@
 //   - nemesis: when a fault is injected and healed, and into which machines.
 //   - action: what each kind of fault does.
 //   - machine, membership, formation: the hosts, and how their processes start, join and leave the cluster.
+//   - users_file: the versions of the users file, and when they reach each machine.
 //   - observe: what the members report, and what passes over their connections.
 //   - check: the invariants that the simulator verifies itself. The checkers of the clients' history, including the one for
 //     linearizability, are in package jepsen.
