@@ -27,8 +27,15 @@ const (
 // The users of a first-start drill, besides root. Their passwords are their names.
 const (
 	sourceUser   = "source"   // only in the snapshot
-	declaredUser = "declared" // only in the users file
+	declaredUser = "declared" // only in the users file, which also has a role with this name
 )
+
+const usersText = `users:
+  - {name: root, password-file: root.password}
+  - {name: declared, password-file: declared.password, roles: [declared]}
+roles:
+  - {name: declared}
+`
 
 // firstStartDrill starts a cluster of three from another cluster's snapshot, either as its initial data or after an offline restore.
 // This file has the scenarios, and first_start_check.go has the checks.
@@ -81,7 +88,7 @@ func (d *firstStartDrill) prepare(hasUsersFile bool) {
 		writeFile(sourceFile, string(s.request("GET", "/v1/snapshot", nil)))
 		s.stop()
 		writeFile("/declared.password", declaredUser)
-		writeFile(usersFile, `users: [{name: root, password-file: root.password}, {name: declared, password-file: declared.password}]`)
+		writeFile(usersFile, usersText)
 	})
 
 	d.servers = !d.isRestored && d.sometimes()

@@ -26,8 +26,8 @@ type setupObserver struct {
 	host  *host
 }
 
-// Applied checks that the initial data is loaded once, and that the cluster has its data and authentication before its version, which
-// lets the members serve clients.
+// Applied checks that the initial data is loaded once, and that the cluster has its data, users and authentication before its
+// version, which lets the members serve clients.
 func (o *setupObserver) Applied(a node.AppliedState) {
 	d := o.drill
 	step := fmt.Sprintf("apply entry %d on %s", a.Index, o.host.dir)
@@ -45,6 +45,8 @@ func (o *setupObserver) Applied(a node.AppliedState) {
 		must(step, errors.New("the cluster has its version, but not its initial data"))
 	case !a.Access.Enabled:
 		must(step, errors.New("the cluster has its version, but no authentication"))
+	case d.hasUsersFile && a.Access.Role(declaredUser) == nil:
+		must(step, errors.New("the cluster has its version, but the users file has not been applied"))
 	}
 }
 
