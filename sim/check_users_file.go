@@ -7,7 +7,6 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/jepsen/anomaly"
-	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/sim/internal/note"
 
@@ -21,8 +20,6 @@ import (
 // usersChecker follows the declared users and roles along the committed log.
 type usersChecker struct {
 	w *world
-	// created is set once the cluster version has been applied.
-	created bool
 	// store holds the last applied users and roles, changedAt is when they were first applied, and version is what they contain.
 	store     access.Access
 	changedAt int64
@@ -95,20 +92,10 @@ func (c *usersChecker) hasMajority(e electorate, holds func(*machine) bool) bool
 }
 
 // check is called when an entry is first applied.
-func (c *usersChecker) check(p *process, a *note.Applied) error {
-	if !c.created && len(a.Entry) > 0 {
-		commands, err := kernel.EntryCommands(a.Entry)
-		if err != nil {
-			return err
-		}
-		c.created = slices.ContainsFunc(commands, func(k kernel.Command) bool { _, ok := k.(*kernel.SetClusterVersion); return ok })
-	}
-	if len(c.w.access) == 0 {
-		return nil
-	}
+func (c *usersChecker) check(p *process, a *note.Applied) {
 	report := jepsen.LastWhere(c.w.access, func(r *jepsen.Access) bool { return r.Member == p.m.Name })
 	if report == nil || report.Is.Revision <= c.store.Revision {
-		return nil
+		return
 	}
 
 	version, err := c.versionOf(&report.Is)
@@ -128,7 +115,6 @@ func (c *usersChecker) check(p *process, a *note.Applied) error {
 	c.store = report.Is
 	c.changedAt = c.w.Now()
 	c.version = version
-	return nil
 }
 
 // checkVersion checks an item in an entry that applied the users file.

@@ -210,9 +210,9 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		if !c.Restored {
 			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
-		err = errors.Join(err, w.clusterTime.check(p, a))
+		err = errors.Join(err, w.clusterTime.check(p, a), w.checkCreation(p, a))
 		if w.rollout != nil {
-			err = errors.Join(err, w.rollout.checker.check(p, a))
+			w.rollout.checker.check(p, a)
 		}
 		w.applied = c.LogIndex
 		w.onEvent(fault.Commit, p.m)

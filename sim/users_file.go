@@ -155,7 +155,7 @@ func (u *rollout) finish() {
 	exception := oneOf(u.r, u.machines...)
 	for _, m := range u.machines {
 		switch {
-		case m != exception || !u.checker.created || u.r.IntN(3) == 0:
+		case m != exception || !u.w.created || u.r.IntN(3) == 0:
 			u.update(m, usersCopy{usersVersion: u.latest})
 		case u.r.IntN(2) == 0:
 			u.update(m, usersCopy{usersVersion: usersVersion{file: u.latest.file + 1, password: u.latest.password + 1}})
@@ -199,7 +199,7 @@ func (u *rollout) install(m *machine) {
 func (m *machine) getsUsersFile() bool {
 	w := m.w
 	isOurs := !m.mayExit && !m.isForeign() && (m.node == nil || m.node.intendedCluster == "")
-	return w.rollout != nil && isOurs && (w.plan.StartsClosed() || w.rollout.checker.created)
+	return w.rollout != nil && isOurs && (w.plan.StartsClosed() || w.created)
 }
 
 // addAuthSettings adds the settings with which a member's next process expects authentication.

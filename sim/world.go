@@ -29,6 +29,7 @@ type world struct {
 	leader    *machine   // leader of the highest term; nil after it steps down or exits
 	applied   uint64     // the highest log index that any member has applied
 	installed uint64     // the highest log index at which any member has loaded a Raft snapshot
+	created   bool       // the cluster version has been applied
 	misread   uint64     // the value of applied when a member last read a flipped bit
 
 	commits []jepsen.Commit // reported by members, in time order except for small skews within a turn

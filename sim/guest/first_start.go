@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -58,7 +59,7 @@ func firstStart(args []string) error {
 	if err := d.load(args, d.launchEnabled); err != nil {
 		return err
 	}
-	scenario := oneOf(d.r, d.loadData, d.deposeLoadingLeader, d.deposeLoadingLeader, d.missingSetting, d.restoreOffline, d.restoreOffline)
+	scenario := oneOf(d.r, d.loadData, d.deposeLoadingLeader, d.deposeLoadingLeader, d.missingSetting, d.restoreOffline)
 	scenario()
 	d.step("expect the users", d.checkUsers)
 
@@ -114,9 +115,8 @@ func (d *firstStartDrill) addSettings(h *host, cfg *node.Config) {
 	if d.hasUsersFile && h != d.lacksUsers {
 		cfg.UsersFile = usersFile
 	}
-	if h == d.lacksData || h == d.lacksUsers { // it then tends to become the first leader
-		cfg.Replica.ElectionTimeout /= 2
-		cfg.Replica.HeartbeatInterval /= 2
+	if lacking := cmp.Or(d.lacksData, d.lacksUsers); lacking != nil && h != lacking {
+		cfg.Replica.ElectionTimeout *= 10 // so that the other member becomes the first leader
 	}
 	if h != d.lacksData {
 		cfg.InitialData = func(ctx context.Context) (io.ReadSeekCloser, error) { return d.openData(ctx, h) }
@@ -163,7 +163,7 @@ func (d *firstStartDrill) restoreOffline() {
 	note.Send(note.Probe, note.ProbeRestoredClosed)
 }
 
-// missingSetting starts one member without the initial data or the users file, until it is restarted.
+// missingSetting starts one member without the initial data or the users file, until all are restarted.
 func (d *firstStartDrill) missingSetting() {
 	d.prepare(true /* hasUsersFile */)
 	lacking := oneOf(d.r, d.members...)
@@ -176,13 +176,13 @@ func (d *firstStartDrill) missingSetting() {
 	d.start(d.members...)
 	d.probeFor(meetingTime)
 	d.step("find the leader", func() {
-		if m := lacking.server.Member(); m != nil && m.Status().LeaderID == m.ID() && m.Applied().ClusterVersion == "" {
+		if m := lacking.server.Member(); m != nil && m.Status().LeaderID == m.ID() {
 			note.Send(note.Probe, note.ProbeLeaderLacksSetting)
 		}
 	})
-	d.stop(lacking)
+	d.stop(d.members...)
 	d.lacksData, d.lacksUsers = nil, nil
-	d.start(lacking)
+	d.start(d.members...)
 	d.interruptibleStep("expect the data", d.awaitData)
 }
 
