@@ -1,6 +1,11 @@
-{{/* The name of most objects. It contains "holdfast", because the alerting rules select the job by that word. */}}
+{{/* The name of most objects. */}}
 {{- define "holdfast.name" -}}
-{{ contains "holdfast" .Release.Name | ternary .Release.Name (printf "%s-holdfast" .Release.Name) }}
+{{ .Values.fullnameOverride | default (include "holdfast.qualified" .Release.Name) }}
+{{- end }}
+
+{{/* Its argument, followed by "-holdfast" unless it contains that word. The alerting rules select the job by that word. */}}
+{{- define "holdfast.qualified" -}}
+{{ contains "holdfast" . | ternary . (printf "%s-holdfast" .) }}
 {{- end }}
 
 {{/* The DNS name of all members. Each pod's own name is below it. */}}
@@ -24,70 +29,77 @@
 {{ .Values.tls.clientSecretName | default (printf "%s-client-tls" (include "holdfast.name" .)) }}
 {{- end }}
 
+{{/* The pods' service account, or nothing for the namespace's default. */}}
+{{- define "holdfast.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (ternary (include "holdfast.name" .) "" .Values.serviceAccount.create) }}
+{{- end }}
+
+{{/* The image. A registry replaces the host in image.repository, which is recognized by Docker's rule. */}}
+{{- define "holdfast.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with (.Values.global).imageRegistry | default .Values.image.registry }}
+  {{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll `^(localhost|[^/]*[.:][^/]*)/` $repository "") }}
+{{- end }}
+{{- printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- end }}
+
+{{/* The spec of the installed StatefulSet's claim template, as JSON. It is empty under "helm template". */}}
+{{- define "holdfast.installedClaim" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "holdfast.name" .) }}
+{{- (dig "spec" "volumeClaimTemplates" (list dict) $installed | first).spec | default dict | toJson }}
+{{- end }}
+
+{{/* The volumes' storage class. It is immutable, so a global value does not affect an installed release. */}}
+{{- define "holdfast.storageClass" -}}
+{{- $installed := include "holdfast.installedClaim" . | fromJson }}
+{{- $global := (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
+{{- if and $global $installed }}
+  {{- $global = $installed.storageClassName }}
+{{- end }}
+{{- .Values.persistence.storageClass | default $global | default "" }}
+{{- end }}
+
+{{/* The number of bytes in its argument, which is a size such as 8Gi. */}}
+{{- define "holdfast.bytes" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- mulf (regexFind `^[0-9.]+` .) (get $units (regexFind `[A-Za-z]*$` .)) | int64 }}
+{{- end }}
+
+{{/* The labels that select all pods of the release, as JSON. Selectors are immutable, so no value may affect them. */}}
+{{- define "holdfast.releaseSelector" -}}
+{{ dict "app.kubernetes.io/name" "holdfast" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- end }}
+
+{{/* The labels that select the members, but not the pods of the Jobs, as JSON. */}}
+{{- define "holdfast.memberSelector" -}}
+{{ set (include "holdfast.releaseSelector" . | fromJson) "app.kubernetes.io/component" "member" | toJson }}
+{{- end }}
+
+{{/* The labels of every object, as JSON. */}}
 {{- define "holdfast.labels" -}}
-app.kubernetes.io/name: holdfast
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{ merge (include "holdfast.releaseSelector" . | fromJson) (.Values.commonLabels | default dict) | toJson }}
 {{- end }}
 
-{{/* The labels that select the members, but not the pods of the Jobs. */}}
-{{- define "holdfast.memberLabels" -}}
-{{ include "holdfast.labels" . }}
-app.kubernetes.io/component: member
+{{/* The flags with which a new cluster loads existing data, as a YAML map. */}}
+{{- define "holdfast.sourceFlags" -}}
+{{- $snapshot := .Values.startFromSnapshot }}
+{{- $backup := .Values.startFromBackup }}
+{{- with $snapshot.location }}
+initial-snapshot: {{ quote . }}
 {{- end }}
-
-{{/* The fields of a pod that the members and the Jobs share. The last one is the list of volumes. */}}
-{{- define "holdfast.pod" -}}
-{{- with .Values.serviceAccount.name -}}
-serviceAccountName: {{ quote . }}
-{{ end -}}
-automountServiceAccountToken: false
-enableServiceLinks: false
-{{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
-{{- with get $.Values $field }}
-{{ $field }}: {{ toJson . }}
+{{- with $snapshot.snapshotFilename }}
+initial-snapshot: {{ printf "/source/%s" . | quote }}
 {{- end }}
+{{- with $backup.location }}
+initial-backup: {{ quote . }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  {{- range $field, $id := .Values.podSecurityContext }}
-  {{- if $id }}
-  {{ $field }}: {{ int64 $id }}
-  {{- end }}
-  {{- end }}
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
-volumes:
-  - {name: tmp, emptyDir: {}}
-  - name: keys
-    secret: {secretName: {{ include "holdfast.secret" . | quote }}, defaultMode: 0440}
+{{- with $backup.lineage }}
+initial-backup-lineage: {{ quote . }}
 {{- end }}
-
-{{/* The fields that all containers share, except for the variables. The last one is the list of mounts. */}}
-{{- define "holdfast.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-resources: {{ toJson .Values.resources }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
-terminationMessagePolicy: FallbackToLogsOnError
-{{- with .Values.backup.envSecret }}
-envFrom:
-  - secretRef: {name: {{ quote . }}}
+{{- with $backup.at }}
+initial-backup-at: {{ quote . }}
 {{- end }}
-volumeMounts:
-  - {name: data, mountPath: /data}
-  - {name: tmp, mountPath: /tmp}
-  - {name: keys, mountPath: /keys, readOnly: true}
-{{- end }}
-
-{{/* The variables that all containers share. */}}
-{{- define "holdfast.env" -}}
-- name: HOLDFAST_ENCRYPT
-  valueFrom:
-    secretKeyRef: {name: {{ include "holdfast.secret" . | quote }}, key: peer-key}
-{{- if ne .Values.backup.location "none" }}
-- {name: HOLDFAST_SNAPSHOT_KEY_FILE, value: /keys/backup-key}
+{{- if or $snapshot.existingSecret $backup.existingSecret }}
+initial-data-key-file: /source-key/backup-key
 {{- end }}
 {{- end }}

@@ -1,8 +1,8 @@
 {{- /* Rejects the values that values.schema.json cannot check, or cannot explain. It renders nothing. */}}
 {{- $name := include "holdfast.name" . }}
 
-{{- if not (regexMatch `^[a-z][a-z0-9-]{0,43}$` $name) }}
-  {{- fail (printf "%q cannot be the name of the Services and Jobs; use a release name that begins with a letter, and has at most 35 letters, digits and hyphens" $name) }}
+{{- if not (regexMatch `^[a-z]([a-z0-9-]{0,42}[a-z0-9])?$` $name) }}
+  {{- fail (printf "%q cannot be the name of the Services and Jobs; use a release name or a fullnameOverride that begins with a letter, and has at most 35 lowercase letters, digits and hyphens" $name) }}
 {{- end }}
 {{- if not .Values.image.repository }}
   {{- fail "image.repository is required; build the image and push it to your registry (see docs/guides/helm.md)" }}
@@ -21,18 +21,80 @@
 {{- if and .Values.tls.issuerRef (not .Values.tls.issuerRef.name) }}
   {{- fail "tls.issuerRef.name is required; set it to the name of your Issuer or ClusterIssuer" }}
 {{- end }}
+{{- if and (not .Values.tls.issuerRef) (or .Values.tls.commonName .Values.tls.extraDnsNames .Values.tls.extraIpAddresses) }}
+  {{- fail "tls.commonName, tls.extraDnsNames and tls.extraIpAddresses require tls.issuerRef; without cert-manager, put the names into your own certificate" }}
+{{- end }}
+{{- if gt (.Values.tls.commonName | default "" | len) 64 }}
+  {{- fail "tls.commonName exceeds 64 bytes; put longer names into tls.extraDnsNames" }}
+{{- end }}
 {{- if and .Values.tls.clientSecretName (not .Values.tls.clientCertAuth) }}
   {{- fail "tls.clientSecretName requires tls.clientCertAuth" }}
 {{- end }}
 {{- if and .Values.prometheus.labels (not .Values.prometheus.podMonitor) (not .Values.prometheus.rules) }}
   {{- fail "prometheus.labels requires prometheus.podMonitor or prometheus.rules" }}
 {{- end }}
+{{- if and .Values.serviceAccount.annotations (not .Values.serviceAccount.create) }}
+  {{- fail "serviceAccount.annotations requires serviceAccount.create; annotate an existing account yourself" }}
+{{- end }}
+{{- if and (not .Values.networkPolicy.enabled) (ne (list .Values.networkPolicy.clients .Values.networkPolicy.monitoring | toJson) `[[{"podSelector":{}}],[{"namespaceSelector":{}}]]`) }}
+  {{- fail "networkPolicy.clients and networkPolicy.monitoring require networkPolicy.enabled" }}
+{{- end }}
+{{- range $label, $_ := include "holdfast.memberSelector" . | fromJson }}
+  {{- if hasKey ($.Values.commonLabels | default dict) $label }}
+    {{- fail (printf "commonLabels cannot set %s, because the chart selects its pods by that label" $label) }}
+  {{- end }}
+{{- end }}
 
-{{- $managed := `^(name|data-dir|wal-dir|config(-file)?|server|client|datacenter|encrypt|force-new-cluster|(retry-)?join(-.*)?|(bootstrap|initial|discovery|listen|advertise|peer)(-.*)?|(cert|key|trusted-ca|snapshot-key)-file|client-cert-auth|auto-tls|snapshot-location)$` }}
+{{- $managed := `^(name|data-dir|wal-dir|config(-file)?|server|client|datacenter|encrypt|force-new-cluster|(retry-)?join(-.*)?|(bootstrap|initial|discovery|listen|advertise|peer)(-.*)?|(cert|key|trusted-ca|snapshot-key)-file|client-cert-auth|auto-tls|snapshot-location|users-file)$` }}
 {{- range $flag, $_ := .Values.settings }}
   {{- if regexMatch $managed $flag }}
-    {{- fail (printf "settings.%s is not allowed, because the chart manages the members' identities, addresses, keys and backup; see values.yaml" $flag) }}
+    {{- fail (printf "settings.%s is not allowed, because the chart manages the members' identities, addresses, keys, users and backup; see values.yaml" $flag) }}
   {{- end }}
+{{- end }}
+{{- $variables := `^(POD_NAME|REPLICA_COUNT|JOIN_HOST|HOLDFAST_(ENDPOINTS|USERNAME|PASSWORD_FILE|CA_FILE|SERVER_(CERT|KEY)_FILE))$` }}
+{{- range .Values.extraEnvVars }}
+  {{- $flag := regexReplaceAll `^(HOLDFAST|ETCD)_` .name "" | lower | replace "_" "-" }}
+  {{- if or (regexMatch $variables .name) (and (regexMatch `^(HOLDFAST|ETCD)_` .name) (regexMatch $managed $flag)) }}
+    {{- fail (printf "extraEnvVars cannot set %s, because the chart manages that setting; see values.yaml" .name) }}
+  {{- end }}
+  {{- if and (eq .name "AWS_REGION") $.Values.backup.region }}
+    {{- fail "AWS_REGION in extraEnvVars cannot be combined with backup.region" }}
+  {{- end }}
+{{- end }}
+{{- $volumes := list "data" "tmp" "keys" "users" "tls" "client-tls" "source" "source-key" }}
+{{- range .Values.extraVolumes }}
+  {{- if has .name $volumes }}
+    {{- fail (printf "extraVolumes cannot use the name %q, which belongs to a volume of the chart" .name) }}
+  {{- end }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+  {{- if has (clean .mountPath | trimPrefix "/") $volumes }}
+    {{- fail (printf "extraVolumeMounts cannot use the path %s, which belongs to a volume of the chart" .mountPath) }}
+  {{- end }}
+{{- end }}
+
+{{- $snapshot := .Values.startFromSnapshot }}
+{{- $backup := .Values.startFromBackup }}
+{{- if gt (list $snapshot.location $snapshot.existingClaim $backup.location | compact | len) 1 }}
+  {{- fail "a cluster starts from one source; set only one of startFromSnapshot.location, startFromSnapshot.existingClaim and startFromBackup.location" }}
+{{- end }}
+{{- if ne (empty $snapshot.existingClaim) (empty $snapshot.snapshotFilename) }}
+  {{- fail "startFromSnapshot.existingClaim and startFromSnapshot.snapshotFilename require each other" }}
+{{- end }}
+{{- if and $snapshot.snapshotFilename (not (printf "/source/%s" $snapshot.snapshotFilename | clean | hasPrefix "/source/")) }}
+  {{- fail "startFromSnapshot.snapshotFilename must be the path of a file within the claim" }}
+{{- end }}
+{{- if and $snapshot.existingSecret (not $snapshot.location) (not $snapshot.existingClaim) }}
+  {{- fail "startFromSnapshot.existingSecret requires startFromSnapshot.location or startFromSnapshot.existingClaim" }}
+{{- end }}
+{{- if and (or $backup.lineage $backup.at $backup.existingSecret) (not $backup.location) }}
+  {{- fail "startFromBackup.lineage, startFromBackup.at and startFromBackup.existingSecret require startFromBackup.location" }}
+{{- end }}
+{{- if and $backup.at (not (regexMatch `^([1-9][0-9]*|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9.]+(Z|[+-][0-9]{2}:[0-9]{2}))$` $backup.at)) }}
+  {{- fail "startFromBackup.at must be a revision, or a time with a time zone such as 2027-01-05T09:30:00Z" }}
+{{- end }}
+{{- if and $backup.location (hasPrefix (printf "%s/" (clean $backup.location)) (printf "%s/" (clean .Values.backup.location))) }}
+  {{- fail "backup.location must be outside startFromBackup.location, or this cluster would write to its source; to restore this cluster's own backup, see docs/guides/helm.md#restoring-from-the-backup" }}
 {{- end }}
 
 {{- if and .Values.restore.lineage .Values.recoverFrom }}
@@ -70,11 +132,23 @@
 
 {{- /* The remaining checks read the cluster, so "helm template" skips them. */}}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "replicaCount" "0" | int }}
+{{- if and (gt $installed 1) (eq (int .Values.replicaCount) 1) }}
+  {{- fail (printf "1 of %d members is not a quorum, so a cluster cannot shrink to one member; install another release with startFromSnapshot or startFromBackup (see docs/guides/helm.md#scaling)" $installed) }}
+{{- end }}
 {{- if ge $installed (mul 2 .Values.replicaCount) }}
   {{- fail (printf "%d of %d members are not a quorum; lower replicaCount by two, and remove the stopped members before you lower it again (see docs/guides/helm.md#scaling)" (int .Values.replicaCount) $installed) }}
 {{- end }}
 {{- if and (or .Values.recoverFrom .Values.restore.lineage) (gt $installed (int .Values.replicaCount)) }}
   {{- fail (printf "the Jobs must run on the volumes of all %d members; lower replicaCount only afterward" $installed) }}
+{{- end }}
+{{- $installedSize := include "holdfast.installedClaim" . | fromJson | dig "resources" "requests" "storage" .Values.persistence.size }}
+{{- if ne (include "holdfast.bytes" $installedSize) (include "holdfast.bytes" .Values.persistence.size) }}
+  {{- fail (printf "persistence.size is %s in the StatefulSet, and Kubernetes does not allow changing it in place; see docs/guides/helm.md#enlarging-the-volumes" $installedSize) }}
+{{- end }}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list }}
+  {{- if and (eq (toJson .spec.selector.matchLabels) (include "holdfast.memberSelector" $)) (ne .metadata.name $name) }}
+    {{- fail (printf "the release cannot be renamed from %s to %s, because the members would get empty volumes; set fullnameOverride to %[1]s" .metadata.name $name) }}
+  {{- end }}
 {{- end }}
 {{- /* Helm does not delete the Jobs of a failed upgrade, and a failed Job leaves the volumes in different states. */}}
 {{- range lookup "batch/v1" "Job" .Release.Namespace "" | dig "items" list }}

@@ -1,24 +1,13 @@
 {{- $name := include "holdfast.name" . }}
 {{- $domain := include "holdfast.domain" . }}
 {{- $scheme := include "holdfast.scheme" . }}
-{{- $selector := include "holdfast.memberLabels" . | fromYaml }}
-# --bootstrap-expect must equal the number of members, or else a few empty pods could create a second cluster. It is not in
-# the pod template, so that scaling restarts no member.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
-data:
-  replicaCount: {{ .Values.replicaCount | quote }}
----
+{{- $selector := include "holdfast.memberSelector" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{ include "holdfast.labels" . }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ if or .Values.restore.lineage .Values.recoverFrom }}0{{ else }}{{ .Values.replicaCount }}{{ end }}
@@ -26,39 +15,34 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy: {{ toJson .Values.updateStrategy }}
   selector:
-    matchLabels: {{ toJson $selector }}
+    matchLabels: {{ $selector }}
   template:
-    metadata:
-      labels: {{ merge (dict) $selector .Values.podLabels | toJson }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+    metadata: {{- include "holdfast.podMetadata" (dict "root" . "component" "member") | nindent 6 }}
     spec:
+      {{- include "holdfast.podFields" . | nindent 6 }}
+      {{- $affinity := .Values.affinity | default dict | deepCopy }}
       {{- if .Values.onePerNode }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ toJson $selector }}
+        {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+        {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromJson $selector)) }}
+        {{- $terms := append (dig "podAntiAffinity" $required list $affinity) $term }}
+        {{- $affinity = mergeOverwrite $affinity (dict "podAntiAffinity" (dict $required $terms)) }}
+      {{- end }}
+      {{- with $affinity }}
+      affinity: {{ toJson . }}
       {{- end }}
       topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{ toJson $selector }}
-      {{- include "holdfast.pod" . | nindent 6 }}
-        {{- if .Values.tls.enabled }}
-        - name: tls
-          secret: {secretName: {{ include "holdfast.tlsSecret" . | quote }}, defaultMode: 0440}
+        {{- $zones := dict "topologyKey" "topology.kubernetes.io/zone" "maxSkew" 1 "whenUnsatisfiable" "ScheduleAnyway" }}
+        {{- range .Values.topologySpreadConstraints | default (list $zones) }}
+        {{- /* A constraint without a selector would match no pod. */}}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default (dict "matchLabels" (fromJson $selector))) | toJson }}
         {{- end }}
-        {{- if .Values.tls.clientCertAuth }}
-        - name: client-tls
-          secret: {secretName: {{ include "holdfast.clientSecret" . | quote }}, defaultMode: 0440}
-        {{- end }}
+      volumes: {{- include "holdfast.volumes" . | nindent 8 }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: holdfast
+          {{- include "holdfast.containerFields" . | nindent 10 }}
           args:
             - agent
             - --server
@@ -67,8 +51,10 @@ spec:
             # Keeps releases apart if they share a key and reuse each other's pod addresses.
             - --datacenter={{ printf "%s/%s" .Release.Namespace $name | sha256sum | trunc 12 }}
             - --bootstrap-expect=$(REPLICA_COUNT)
-            - --retry-join={{ $domain }}
-            - --initial-root-password-file=/keys/root-password
+            - --retry-join=$(JOIN_HOST)
+            {{- if .Values.auth.enabled }}
+            - --users-file=/users/users.yaml
+            {{- end }}
             - --listen-client-urls={{ $scheme }}://0.0.0.0:2379
             - --listen-peer-urls=http://0.0.0.0:2380
             - --listen-ops-urls=http://0.0.0.0:4200
@@ -86,6 +72,10 @@ spec:
             {{- if ne .Values.backup.location "none" }}
             - {{ printf "--snapshot-location=%s" .Values.backup.location | quote }}
             {{- end }}
+            {{- range $flag, $value := include "holdfast.sourceFlags" . | fromYaml }}
+            {{- /* Kubernetes would expand $(VARIABLE). */}}
+            - {{ printf "--%s=%s" $flag (replace "$" "$$" $value) | quote }}
+            {{- end }}
             {{- range $flag, $value := .Values.settings }}
             {{- /* Helm reads numbers as floats, and would print large ones with an exponent. */}}
             - {{ printf "--%s=%v" $flag (kindIs "float64" $value | ternary (int64 $value) $value) | quote }}
@@ -97,11 +87,16 @@ spec:
             - name: REPLICA_COUNT
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: replicaCount}
+            - name: JOIN_HOST
+              valueFrom:
+                configMapKeyRef: {name: {{ $name }}, key: joinHost}
             {{- include "holdfast.env" . | nindent 12 }}
             # The remaining variables are for "kubectl exec POD -- holdfast ...".
             - {name: HOLDFAST_ENDPOINTS, value: "{{ $scheme }}://$(POD_NAME).{{ $domain }}:2379"}
+            {{- if .Values.auth.enabled }}
             - {name: HOLDFAST_USERNAME, value: root}
             - {name: HOLDFAST_PASSWORD_FILE, value: /keys/root-password}
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: HOLDFAST_CA_FILE, value: /tls/ca.crt}
             {{- end }}
@@ -126,13 +121,26 @@ spec:
             httpGet: {path: /readyz, port: ops}
             periodSeconds: 2
             timeoutSeconds: 2
-          {{- include "holdfast.container" . | nindent 10 }}
+          volumeMounts:
+            {{- include "holdfast.volumeMounts" . | nindent 12 }}
+            {{- if .Values.auth.enabled }}
+            - {name: users, mountPath: /users, readOnly: true}
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
             {{- if .Values.tls.clientCertAuth }}
             - {name: client-tls, mountPath: /client-tls, readOnly: true}
             {{- end }}
+            {{- if .Values.startFromSnapshot.existingClaim }}
+            - {name: source, mountPath: /source, readOnly: true}
+            {{- end }}
+            {{- if or .Values.startFromSnapshot.existingSecret .Values.startFromBackup.existingSecret }}
+            - {name: source-key, mountPath: /source-key, readOnly: true}
+            {{- end }}
+        {{- range .Values.sidecars }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -140,17 +148,20 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: {{ .Values.persistence.size }}}
-        {{- with .Values.persistence.storageClass }}
+        {{- with include "holdfast.storageClass" . }}
         storageClassName: {{ quote . }}
         {{- end }}
+{{- if .Values.pdb.create }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{ include "holdfast.labels" . }}
 spec:
+  # This also applies to a single member, which would otherwise block every drain of its node.
   maxUnavailable: 1
   selector:
-    matchLabels: {{ toJson $selector }}
+    matchLabels: {{ $selector }}
+{{- end }}

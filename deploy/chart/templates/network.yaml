@@ -1,13 +1,17 @@
 {{- $name := include "holdfast.name" . }}
-{{- $selector := include "holdfast.memberLabels" . | fromYaml | toJson }}
+{{- $selector := include "holdfast.memberSelector" . }}
 # Clients connect to this Service, which includes only the members that are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{ include "holdfast.labels" . }}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  type: {{ .Values.service.type }}
   selector: {{ $selector }}
   ports:
     - {name: client, port: 2379}
@@ -18,7 +22,7 @@ kind: Service
 metadata:
   name: {{ $name }}-peers
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{ include "holdfast.labels" . }}
 spec:
   clusterIP: None
   # A member is ready only when it has a quorum, so the members must find each other before they are ready.
@@ -26,13 +30,14 @@ spec:
   selector: {{ $selector }}
   ports:
     - {name: peer, port: 2380}
+{{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{ include "holdfast.labels" . }}
 spec:
   podSelector:
     matchLabels: {{ $selector }}
@@ -41,7 +46,7 @@ spec:
     # The other members, and the Jobs, which would otherwise wait for them.
     - from:
         - podSelector:
-            matchLabels: {{ include "holdfast.labels" . | fromYaml | toJson }}
+            matchLabels: {{ include "holdfast.releaseSelector" . }}
       ports:
         - {port: 2379, protocol: TCP}
         - {port: 2380, protocol: TCP}
@@ -57,3 +62,4 @@ spec:
       ports:
         - {port: 4200, protocol: TCP}
     {{- end }}
+{{- end }}

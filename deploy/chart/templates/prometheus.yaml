@@ -1,16 +1,17 @@
 {{- $name := include "holdfast.name" . }}
-{{- $labels := merge (include "holdfast.labels" . | fromYaml) .Values.prometheus.labels | toJson }}
+{{- $labels := merge (include "holdfast.releaseSelector" . | fromJson) .Values.prometheus.labels (include "holdfast.labels" . | fromJson) | toJson }}
 {{- if .Values.prometheus.podMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ $name }}
+  # Prometheus names the job after this object.
+  name: {{ include "holdfast.qualified" $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ $labels }}
 spec:
   selector:
-    matchLabels: {{ include "holdfast.memberLabels" . | fromYaml | toJson }}
+    matchLabels: {{ include "holdfast.memberSelector" . }}
   podMetricsEndpoints:
     - port: ops
 {{- end }}

@@ -1,6 +1,12 @@
 {{- /* While restore.lineage or recoverFrom is set, a Job takes the place of each member. A rollback or an old commit runs the Jobs
 again, so every command is bound to the lineage that it replaces. */}}
 
+{{- define "holdfast.jobContainerFields" -}}
+{{ include "holdfast.containerFields" . }}
+env: {{- include "holdfast.env" . | nindent 2 }}
+volumeMounts: {{- include "holdfast.volumeMounts" . | nindent 2 }}
+{{- end }}
+
 {{- /* The spec of one Job. Its argument has the root context, and the name of the member's pod. */}}
 {{- define "holdfast.job" -}}
 {{- $root := .root }}
@@ -13,19 +19,25 @@ podFailurePolicy:
   rules:
     - {action: FailJob, onExitCodes: {operator: In, values: [4]}}
 template:
-  metadata:
-    labels: {{ merge (include "holdfast.labels" $root | fromYaml) (dict "app.kubernetes.io/component" "recovery") $values.podLabels | toJson }}
-    {{- with $values.podAnnotations }}
-    annotations: {{ toJson . }}
-    {{- end }}
+  metadata: {{- include "holdfast.podMetadata" (dict "root" $root "component" "recovery") | nindent 4 }}
   spec:
     restartPolicy: Never
-    {{- include "holdfast.pod" $root | nindent 4 }}
+    {{- include "holdfast.podFields" $root | nindent 4 }}
+    {{- with ($values.affinity).nodeAffinity }}
+    affinity: {nodeAffinity: {{ toJson . }}}
+    {{- end }}
+    volumes:
       - name: data
         persistentVolumeClaim: {claimName: data-{{ .pod }}}
-    {{- if $values.restore.lineage }}
+      {{- include "holdfast.volumes" $root | nindent 6 }}
+    {{- if or $values.initContainers $values.restore.lineage }}
     initContainers:
+      {{- range $values.initContainers }}
+      - {{ toJson . }}
+      {{- end }}
+      {{- if $values.restore.lineage }}
       - name: rebuild
+        {{- include "holdfast.jobContainerFields" $root | nindent 8 }}
         args:
           - snapshot
           - save
@@ -37,11 +49,11 @@ template:
           - --data-dir=/data/holdfast
           - {{ $ifLineage }}
           - /tmp/store.snap
-        env: {{- include "holdfast.env" $root | nindent 10 }}
-        {{- include "holdfast.container" $root | nindent 8 }}
+      {{- end }}
     {{- end }}
     containers:
       - name: holdfast
+        {{- include "holdfast.jobContainerFields" $root | nindent 8 }}
         args:
           {{- if $values.restore.lineage }}
           {{- $members := list }}
@@ -72,9 +84,7 @@ template:
           - --ignore-backup
           {{- end }}
           {{- end }}
-        env: {{- include "holdfast.env" $root | nindent 10 }}
           {{- end }}
-        {{- include "holdfast.container" $root | nindent 8 }}
 {{- end }}
 
 {{- if or .Values.restore.lineage .Values.recoverFrom }}
@@ -89,7 +99,7 @@ metadata:
   # A Job cannot be changed, and one that remains would not run again. Under Argo CD, the revision is always 1.
   name: {{ $pod }}-{{ $action }}-{{ list $.Release.Revision $.Values.recoverFrom $.Values.recoverIgnoreBackup $spec | toJson | sha256sum | trunc 6 }}
   namespace: {{ $.Release.Namespace | quote }}
-  labels: {{- include "holdfast.labels" $ | nindent 4 }}
+  labels: {{ include "holdfast.labels" $ }}
   {{- if eq $action "recover" }}
   annotations: {holdfast/recovered-pod: {{ $pod }}, holdfast/recovered-lineage: {{ toString $.Values.recoverLineage | trunc 8 | quote }}}
   {{- end }}

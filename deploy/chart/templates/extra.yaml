@@ -1,0 +1,4 @@
+{{- range .Values.extraDeploy }}
+---
+{{ tpl (kindIs "string" . | ternary . (toYaml .)) $ }}
+{{- end }}
