@@ -55,7 +55,15 @@ etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and ot
 	$(GO) -C jepsen/external/etcd37 test -p 1 -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 # To use Helm 3: make chart TESTARGS=-helm=/path/to/helm3
-chart: ## run the Helm chart's procedures on a real kubelet (needs root; about 5 minutes)
+# bin/previous gets the program and the chart of the commit PREVIOUS.
+chart: etcd37 ## run the Helm chart's procedures on a real kubelet (needs root; about 15 minutes)
+	rm -rf bin/previous .cache/chart
+	mkdir -p bin/previous .cache/chart
+	git archive --output .cache/chart/source.tar '$(PREVIOUS)'
+	tar -xf .cache/chart/source.tar -C .cache/chart
+	$(GO) -C .cache/chart build -buildvcs=false -o '$(CURDIR)/bin/previous/holdfast' ./cmd/holdfast
+	mv .cache/chart/deploy/chart bin/previous/chart
+	rm -rf .cache/chart
 	$(BUILD) ./cmd/holdfast
 	$(GO) -C jepsen/external/etcd37 test -tags chart -vet=off -count=1 -timeout 1h -v ./apiserver -run TestChart $(TESTARGS)
 

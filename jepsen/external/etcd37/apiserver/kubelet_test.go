@@ -32,6 +32,8 @@ const (
 	nodeIP = "10.200.0.1"
 	// nodeDir holds the files of the node's programs, and is the working directory of the test.
 	nodeDir = "/run/node"
+	// bucketDir holds the objects of s3://backup.
+	bucketDir = nodeDir + "/s3/backup"
 	// volumes is the number of persistent volumes. A volume is not reused after its claim was deleted.
 	volumes = 40
 	// stepTimeout bounds each wait, with a wide margin for a busy machine.
@@ -83,8 +85,9 @@ func onKubelet(t *testing.T) (repository string, inside bool) {
 	require.NoError(t, err)
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	t.Setenv("KUBECONFIG", nodeDir+"/kubeconfig")
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	t.Setenv("CNI_PATH", cmp.Or(os.Getenv("CNI_PATH"), "/usr/lib/cni"))
-	require.NoError(t, os.MkdirAll(nodeDir+"/s3/backup", 0o755))
+	require.NoError(t, os.MkdirAll(bucketDir, 0o755))
 	t.Chdir(nodeDir)
 	for name, content := range nodeFiles {
 		require.NoError(t, os.WriteFile(name, []byte(strings.ReplaceAll(content, "$CNI_PATH", os.Getenv("CNI_PATH"))), 0o700))
@@ -156,7 +159,7 @@ func importImage(t *testing.T, program, entrypoint, tags string) {
 	require.NoError(t, err)
 	executable, err := os.ReadFile(path)
 	require.NoError(t, err)
-	layer := tarOf(t, map[string][]byte{"usr/bin/" + program: executable})
+	layer := tarOf(t, map[string][]byte{"usr/bin/" + filepath.Base(program): executable})
 	load := exec.Command("ctr", "--namespace=k8s.io", "images", "import", "-")
 	load.Stdin = bytes.NewReader(tarOf(t, map[string][]byte{
 		"layer.tar":     layer,
@@ -187,7 +190,7 @@ func createVolumes(t *testing.T) {
 		name := fmt.Sprint("volume-", i)
 		require.NoError(t, os.Mkdir(name, 0o755))
 		fmt.Fprintf(&list, `{"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": %q}, "spec": {
-			"capacity": {"storage": "8Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": %q}, "nodeAffinity": {"required": {
+			"capacity": {"storage": "16Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": %q}, "nodeAffinity": {"required": {
 			"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/os", "operator": "Exists"}]}]}}}}`,
 			name, filepath.Join(nodeDir, name))
 	}
