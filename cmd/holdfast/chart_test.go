@@ -527,6 +527,7 @@ func TestChartPrecedenceOfValues(t *testing.T) {
 		"tls.issuerRef.name=ca,tls.commonName=store.example,serviceAccount.create=true,serviceAccount.name=own": {
 			commonName: "store.example", account: "own", "ServiceAccount/metadata/name": "own",
 		},
+		"global.storageClass=-": {class: `""`},
 		"onePerNode=false,affinity=null,commonLabels=null,podLabels=null,global=null": {
 			"StatefulSet/" + podSpec + "affinity":                                "null",
 			"StatefulSet/" + podSpec + "topologySpreadConstraints/0/topologyKey": "topology.kubernetes.io/zone",

@@ -41,7 +41,7 @@ resources:
 # Each member's volume. Kubernetes does not allow changing these values in place; see "Enlarging the volumes" in the guide.
 persistence:
   size: 8Gi
-  # Default: the cluster's default storage class.
+  # With "-", the claims bind only to volumes without a class. Default: the cluster's default storage class.
   storageClass: ""
 
 # The Secret with the keys peer-key, root-password and backup-key, which you create. Default: NAME.

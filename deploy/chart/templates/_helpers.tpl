@@ -49,12 +49,12 @@
 {{- (dig "spec" "volumeClaimTemplates" (list dict) $installed | first).spec | default dict | toJson }}
 {{- end }}
 
-{{/* The volumes' storage class. It is immutable, so a global value does not affect an installed release. */}}
+{{/* The volumes' storage class, or "-" for none. It is immutable, so a global value does not affect an installed release. */}}
 {{- define "holdfast.storageClass" -}}
 {{- $installed := include "holdfast.installedClaim" . | fromJson }}
 {{- $global := (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
 {{- if and $global $installed }}
-  {{- $global = $installed.storageClassName }}
+  {{- $global = hasKey $installed "storageClassName" | ternary ($installed.storageClassName | default "-") "" }}
 {{- end }}
 {{- .Values.persistence.storageClass | default $global | default "" }}
 {{- end }}

@@ -149,7 +149,7 @@ spec:
         resources:
           requests: {storage: {{ .Values.persistence.size }}}
         {{- with include "holdfast.storageClass" . }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
 {{- if .Values.pdb.create }}
 ---

@@ -81,7 +81,7 @@ func (r *release) declareBilling() {
 	r.declare(user, "{name: billing, permissions: [{access: write, prefix: /app/billing/}]}")
 	r.upgrade()
 	r.shell("kubectl rollout status statefulset/holdfast")
-	awaitOutput(r.t, "billing", "sh", "-c", "! kubectl exec holdfast-0 -- holdfast status")
+	awaitOutput(r.t, `the password of user "billing"`, "kubectl", "exec", "holdfast-0", "--", "holdfast", "status")
 
 	r.withoutRestarts(func() {
 		r.applySecret("billing --from-literal store=first")
