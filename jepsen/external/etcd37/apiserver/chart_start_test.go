@@ -16,35 +16,58 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// This file tests the ways to get a release: as a trial, from existing data, and from the previous version.
+// This file tests the installation of a release, also from existing data, and the upgrade from the previous version.
 
 // inRepository returns a path that is relative to the root of the chart's repository.
 func inRepository(chart, path string) string { return filepath.Join(chart, "../..", path) }
+
+// guide is the text of docs/guides/helm.md.
+type guide struct {
+	text string
+	// prefix prepares a shell for the guide's commands, in the root of the repository.
+	prefix string
+}
+
+// openGuide reads the guide, and imports the image that it builds.
+func (r *release) openGuide() guide {
+	text, err := os.ReadFile(inRepository(r.chart, "docs/guides/helm.md"))
+	require.NoError(r.t, err)
+	importImage(r.t, "holdfast", `["holdfast"]`, fmt.Sprintf("[%q]", r.find(`docker build .*-t (\S+)`, string(text))))
+	const prefix = `cd %s; helm() { command %s "$@"; }; etcdctl() { etcdctl37 "$@"; }; `
+	return guide{text: string(text), prefix: fmt.Sprintf(prefix, inRepository(r.chart, ""), *helm)}
+}
+
+// blocks returns the code blocks of a section, without their indentation.
+func (g guide) blocks(heading string) (blocks []string) {
+	_, section, _ := strings.Cut(g.text, "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, match := range regexp.MustCompile("(?s)( *)```\\w+(\n.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, strings.ReplaceAll(match[2], "\n"+match[1], "\n"))
+	}
+	return blocks
+}
 
 // TestChartTrial runs the guide's commands as they are written.
 func TestChartTrial(t *testing.T) {
 	withChart(t, func(chart string) {
 		r := newNamespace(t, chart, "trial")
 		r.plaintext = true
-		guide, err := os.ReadFile(inRepository(chart, "docs/guides/helm.md"))
-		require.NoError(t, err)
-		importImage(t, "holdfast", `["holdfast"]`, fmt.Sprintf("[%q]", r.find(`docker build .*-t (\S+)`, string(guide))))
-		blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(r.find(`(?s)## Trying the chart(.*?)\n## `, string(guide)), -1)
+		g := r.openGuide()
+		blocks := g.blocks("Trying the chart")
 		require.Len(t, blocks, 2, "the installation, and the growth")
-		prefix := fmt.Sprintf("cd %s; helm() { command %s \"$@\"; }; ", inRepository(chart, ""), *helm)
 
 		stopGuest := r.startGuest()
-		r.shell(prefix + blocks[0][1])
+		r.shell(g.prefix + blocks[0])
 		r.addApp()
 		r.shell("kubectl delete pod holdfast-0")
 		r.awaitPut("app", appPassword, "/app/restarted")
 		r.whileWriting("growth", func() {
 			r.withoutRestarts(func() {
-				r.shell(prefix + blocks[1][1])
+				r.shell(g.prefix + blocks[1])
 				r.awaitHealthy(3)
 			})
 		})
-		assert.Contains(t, r.shell(prefix+"! helm upgrade holdfast deploy/chart --reuse-values --set replicaCount=1"), "cannot shrink to one member")
+		assert.Contains(t, r.shell(g.prefix+"! helm upgrade holdfast deploy/chart --reuse-values --set replicaCount=1"), "cannot shrink to one member")
 
 		// The first member is no longer special.
 		r.whileWriting("lost-volume", func() {
@@ -53,6 +76,28 @@ func TestChartTrial(t *testing.T) {
 		})
 		assert.Contains(t, r.shell("kubectl exec holdfast-0 -- holdfast get /greeting"), "hello")
 		stopGuest()
+	})
+}
+
+// TestChartProduction runs the guide's commands up to an application's first write. It only fills in the bucket, and allows one node.
+func TestChartProduction(t *testing.T) {
+	withChart(t, func(chart string) {
+		r := newNamespace(t, chart, "workstation")
+		r.namespace = "holdfast"
+		g := r.openGuide()
+		blocks := g.blocks("Installing for production")
+		require.Len(t, blocks, 5, "the keys, the Secrets, the certificate, the values, and the installation")
+		blocks[3] = "cat >values.yaml <<END" + blocks[3] + "onePerNode: false\nEND"
+		bucket := strings.NewReplacer("s3://bucket", "s3://backup", "KEY_ID=...", "KEY_ID=access-key", "ACCESS_KEY=...",
+			"ACCESS_KEY=secret-key --from-literal AWS_EC2_METADATA_DISABLED=true --from-literal AWS_ENDPOINT_URL_S3=http://"+nodeIP+":9000")
+		r.shell(g.prefix + bucket.Replace(strings.Join(blocks, "")))
+
+		forward := strings.Fields(r.find("`kubectl (port-forward service/.*?)`", g.text))
+		startProcess(t, process.Other(r.dir, "port-forward", "kubectl", forward...))
+		awaitOutput(t, "Forwarding from", "cat", filepath.Join(r.dir, "port-forward.log"))
+		assert.Contains(t, r.shell(g.prefix+"cd ~/holdfast-keys"+g.blocks("Connecting an application")[0]), "OK")
+		r.awaitHealthy(3)
+		r.shell("kubectl exec holdfast-0 -- holdfast snapshot take")
 	})
 }
 

@@ -65,6 +65,31 @@ func TestChartDeclaredUsers(t *testing.T) {
 	})
 }
 
+// Changing auth.enabled neither locks out the clients of an existing cluster, nor opens it.
+func TestChartSwitchesAuthentication(t *testing.T) {
+	withChart(t, func(chart string) {
+		r := newRelease(t, chart, "switch")
+		anonymous := "holdfast --endpoints " + r.url() + " --ca-file " + r.dir + "/ca.crt put /k v"
+		setEnabled := func(value string) {
+			r.upgrade("replicaCount=1,auth.enabled=" + value)
+			r.shell("kubectl rollout status statefulset/holdfast")
+		}
+		setEnabled("false")
+		awaitOutput(t, "", "sh", "-c", anonymous)
+
+		setEnabled("true")
+		awaitOutput(t, "root", "kubectl", "exec", "holdfast-0", "--", "holdfast", "user", "list")
+		awaitOutput(t, "", "sh", "-c", anonymous)
+		r.shell("kubectl exec holdfast-0 -- holdfast auth enable")
+		r.awaitHealthy(1)
+
+		setEnabled("false")
+		awaitOutput(t, "authentication is enabled", "sh", "-c", "! "+anonymous)
+		r.shell("kubectl exec holdfast-0 -- holdfast --username root --password-file /keys/root-password auth disable")
+		r.shell(anonymous)
+	})
+}
+
 // backUpWithoutAuthentication runs a cluster that has one key and no users. It leaves its backup, and the file open.snap.
 func (r *release) backUpWithoutAuthentication() (lineage string) {
 	r.upgrade("auth.enabled=false,replicaCount=1")
