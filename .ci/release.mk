@@ -56,7 +56,7 @@ etcdv3: etcd35 etcd37 faults ## test the v3 API with etcd 3.7, Kubernetes and ot
 
 # To use Helm 3: make chart TESTARGS=-helm=/path/to/helm3
 # bin/previous gets the program and the chart of the commit PREVIOUS.
-chart: etcd37 ## run the Helm chart's procedures on a real kubelet (needs root; about 15 minutes)
+chart: etcd37 ## run the Helm chart's procedures on a real kubelet (needs root; about 20 minutes)
 	rm -rf bin/previous .cache/chart
 	mkdir -p bin/previous .cache/chart
 	git archive --output .cache/chart/source.tar '$(PREVIOUS)'
