@@ -157,6 +157,11 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	}
 	log.Infof("restore: restored the store from archive %s (%d bytes) in %v",
 		meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
+
+	// The caller's next request will have the declared password, not the one in the archive.
+	ctx, cancel := context.WithTimeout(ctx, m.replica.RequestTimeout())
+	defer cancel()
+	m.replica.Users().Reconcile(ctx)
 	return nil
 }
 

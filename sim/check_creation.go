@@ -10,7 +10,7 @@ import (
 )
 
 // checkCreation is called when an entry is first applied. It sets w.created at the entry with the cluster version, after which the
-// members serve clients. A cluster that starts closed must have authentication by then, even if no client is waiting.
+// members serve clients. A cluster that starts with authentication must have it by then, even if no client is waiting.
 func (w *world) checkCreation(p *process, a *note.Applied) error {
 	if w.created || len(a.Entry) == 0 {
 		return nil

@@ -126,7 +126,7 @@ func (c *usersChecker) checkVersion(p *process, index uint64, item *declaredItem
 	switch {
 	// After a change of the voters, those with an older version can be the majority again.
 	case after < item.applied && len(c.electoratesSince(item.polledAfter)) == 1:
-		p.violate(anomaly.PhantomWrite, "went back from version %d to version %d of %s in entry %d", item.applied, after, item.name, index)
+		p.violate(anomaly.PhantomWrite, "reverted from version %d to version %d of %s in entry %d", item.applied, after, item.name, index)
 	case !slices.ContainsFunc(c.electoratesSince(c.changedAt), func(e electorate) bool { return c.hasMajority(e, hasHad) }):
 		p.violate(anomaly.PhantomWrite, "applied version %d of %s in entry %d, but no majority of the voters has had that version",
 			after, item.name, index)

@@ -82,7 +82,7 @@ func TestOnlyRestoreOrNewVotersExplainOlderUsersFile(t *testing.T) {
 	require.Empty(t, f.violations)
 	f.apply(2, nil)
 	require.Len(t, f.violations, 1)
-	assert.Contains(t, f.violations[0].Detail, "went back from version 4 to version 2")
+	assert.Contains(t, f.violations[0].Detail, "reverted from version 4 to version 2")
 
 	f.apply(4, nil)
 	f.setVoters(2)

@@ -9,8 +9,8 @@ import (
 	kernelaccess "holdfast/kernel/access"
 )
 
-// DeclaredPrefix begins the names in the members' users file, except for root. No workload uses such a name. Whoever provides the file
-// must check what the store has under these names.
+// DeclaredPrefix begins the names in the members' users file, except for root. No workload uses such a name. The simulator
+// checks these names separately.
 const DeclaredPrefix = "declared-"
 
 // followsUsersFile reports whether a users file can explain the change from before to s. Such a change affects at least one declared

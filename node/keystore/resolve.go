@@ -55,16 +55,16 @@ func (k *Keystore) Resolve(name string) (string, error) {
 
 var (
 	errNotStored = errors.New("not stored")
-	// errNoState indicates that the keystore has no replica. This is always the case when flags are expanded, even
-	// during a reload.
+	// errNoState indicates that the keystore has no replica, or that its cluster is still being created. There is never a replica when
+	// flags are expanded, even during a reload.
 	errNoState = errors.New("the replicated state is not available")
 )
 
-// stored decrypts a secret from this member's local state. It returns errNoState if there is no replica yet, and
+// stored decrypts a secret from this member's local state. It returns errNoState if there is no cluster yet, and
 // errNotStored if there is no such secret.
 func (k *Keystore) stored(name string) (string, error) {
 	member := k.replica.Load()
-	if member == nil {
+	if member == nil || member.Applied().ClusterVersion == "" {
 		return "", errNoState
 	}
 	fileKeys, view, err := k.keysAndView(func() (replica.View, error) { return member.Local() })

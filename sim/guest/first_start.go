@@ -16,6 +16,8 @@ import (
 	"holdfast/node"
 	"holdfast/sim/internal/note"
 	"holdfast/wal/durable"
+
+	"github.com/valyala/fasthttp"
 )
 
 // The files of a first-start drill, which its hosts share.
@@ -73,7 +75,7 @@ func firstStart(args []string) error {
 }
 
 // prepare saves the snapshot of another cluster, and describes the new members. Without a users file, that cluster has authentication.
-// With one, it often has none, and another password for root.
+// With one, it often has none, and always has another password for root.
 func (d *firstStartDrill) prepare(hasUsersFile bool) {
 	d.hasUsersFile = hasUsersFile
 	source := d.newHost(4)
@@ -82,11 +84,17 @@ func (d *firstStartDrill) prepare(hasUsersFile bool) {
 		d.launch(source)
 		s := source.server.awaitReady()
 		s.request("PUT", source.key+"?value=x", nil)
-		s.request("PUT", "/v2/auth/users/"+sourceUser, []byte(`{"user":"`+sourceUser+`","password":"`+sourceUser+`"}`))
-		if !source.hasPassword {
+		s.request("PUT", "/v2/auth/users/"+sourceUser, []byte(`{"user":"`+sourceUser+`","password":"`+sourceUser+`","roles":["root"]}`))
+		if hasUsersFile {
 			s.request("PUT", "/v2/auth/users/root", []byte(`{"user":"root","password":"`+jepsen.OtherPassword+`"}`))
 		}
-		writeFile(sourceFile, string(s.request("GET", "/v1/snapshot", nil)))
+		await("download the snapshot", func() bool {
+			status, archive, err := s.sendAs(sourceUser, "GET", "/v1/snapshot", nil, probeTimeout)
+			if err == nil && status == fasthttp.StatusOK {
+				writeFile(sourceFile, string(archive))
+			}
+			return err == nil && status == fasthttp.StatusOK
+		})
 		s.stop()
 		writeFile("/declared.password", declaredUser)
 		writeFile(usersFile, usersText)
@@ -116,7 +124,7 @@ func (d *firstStartDrill) addSettings(h *host, cfg *node.Config) {
 		cfg.UsersFile = usersFile
 	}
 	if lacking := cmp.Or(d.lacksData, d.lacksUsers); lacking != nil && h != lacking {
-		cfg.Replica.ElectionTimeout *= 10 // so that the other member becomes the first leader
+		cfg.Replica.ElectionTimeout *= 10 // so that the member that lacks a setting becomes the first leader
 	}
 	if h != d.lacksData {
 		cfg.InitialData = func(ctx context.Context) (io.ReadSeekCloser, error) { return d.openData(ctx, h) }

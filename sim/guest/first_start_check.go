@@ -24,6 +24,8 @@ const writtenKeys = "first start"
 type setupObserver struct {
 	drill *firstStartDrill
 	host  *host
+	// rootHash is the last hash of root's password that was found to be correct.
+	rootHash string
 }
 
 // Applied checks that the initial data is loaded once, and that the cluster has its data, users and authentication before its
@@ -47,6 +49,11 @@ func (o *setupObserver) Applied(a node.AppliedState) {
 		must(step, errors.New("the cluster has its version, but no authentication"))
 	case d.hasUsersFile && a.Access.Role(declaredUser) == nil:
 		must(step, errors.New("the cluster has its version, but the users file has not been applied"))
+	case a.Access.User(access.RootName).Password != o.rootHash:
+		o.rootHash = a.Access.User(access.RootName).Password
+		if bcrypt.CompareHashAndPassword([]byte(o.rootHash), []byte(access.RootName)) != nil {
+			must(step, errors.New("the cluster has its version, but root has the password in the snapshot"))
+		}
 	}
 }
 

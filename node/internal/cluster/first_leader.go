@@ -21,7 +21,7 @@ import (
 // The pause after a failure to load the initial data doubles between these bounds, because each attempt may download all of it.
 const (
 	minLoadPause = time.Second
-	maxLoadPause = 5 * time.Minute
+	maxLoadPause = time.Minute
 )
 
 // notCreating begins the warnings of a leader that cannot complete the setup.

@@ -17,6 +17,8 @@ type ballot struct {
 
 // vote is the response to a ballot.
 type vote struct {
+	// Undecided is set if the voter could not check the hashes in time.
+	Undecided bool
 	// Declaration is set if the voter's file has the same declaration. Passwords then lists the positions of the hashes that match
 	// the voter's password files.
 	Declaration bool
@@ -27,31 +29,28 @@ var ballotMethod = peer.Method[ballot, vote]{Service: members.Service, Name: "vo
 
 // vote compares a ballot with the latest read of the files. That read need not be stable, because the offer's was. If there is no
 // time to check all hashes, the next ballot continues where this one has stopped.
-func (r *Reconciler) vote(ctx context.Context, b ballot) (v vote, _ error) {
+func (r *Reconciler) vote(ctx context.Context, b ballot) (v vote) {
 	if r.file == nil {
-		return v, nil
+		return v
 	}
 	c := r.file.latest.Load()
 	if c.declaration == nil || c.digest != b.Digest || len(c.passwords) != len(b.Hashes) {
-		return v, nil
+		return v
 	}
 	v.Declaration = true
 	for i, hash := range b.Hashes {
 		if hash == "" || c.passwords[i] == nil {
 			continue
 		}
-		if err := ctx.Err(); err != nil {
-			return vote{}, err
-		}
 		matches, err := c.passwords[i].matches(r.file.checker, hash)
-		if err != nil {
-			return vote{}, err
+		if err != nil || ctx.Err() != nil { // logins have filled the queue for hashing, or the leader has stopped waiting
+			return vote{Undecided: true}
 		}
 		if matches {
 			v.Passwords = append(v.Passwords, i)
 		}
 	}
-	return v, nil
+	return v
 }
 
 // tally counts the votes on a ballot.
@@ -97,12 +96,12 @@ func (r *Reconciler) poll(ctx context.Context, b ballot) *tally {
 	t := &tally{voters: len(voters), passwords: make([]int, len(b.Hashes))}
 	replies := peer.Gather(ctx, voters, func(ctx context.Context, addr string) (vote, error) {
 		if addr == self {
-			return r.vote(ctx, b)
+			return r.vote(ctx, b), nil
 		}
 		return ballotMethod.Call(ctx, r.member.PeerClient(), addr, b)
 	})
 	for reply := range replies {
-		if reply.Err == nil || hasResponded(reply.Err) { // an older build has no users file
+		if reply.Err == nil && !reply.Value.Undecided || hasResponded(reply.Err) { // an older build has no users file
 			t.add(reply.Value)
 		}
 		if t.accepts(b) {

@@ -43,9 +43,11 @@ type Reconciler struct {
 	member Member
 	log    *logs.Logger
 
-	offering, deciding           chan struct{} // semaphores
-	mayInitialize, isInitialized atomic.Bool   // see Initialize
-	pending                      atomic.Pointer[[]string]
+	offering, deciding chan struct{} // semaphores
+	mayInitialize      atomic.Bool   // see Initialize
+	// initializedAt is the revision of the users at which a new cluster last matched an offer, or 0.
+	initializedAt atomic.Uint64
+	pending       atomic.Pointer[[]string]
 }
 
 // NewReconciler returns the reconciler of a member. file may be nil.
@@ -78,7 +80,7 @@ var offerMethod = peer.Method[offer, decision]{Service: members.Service, Name: "
 // Register registers the reconciler's RPCs with s.
 func (r *Reconciler) Register(s *peer.Server) {
 	offerMethod.Handle(s, func(ctx context.Context, _ peer.Caller, o offer) (decision, error) { return r.decide(ctx, o) })
-	ballotMethod.Handle(s, func(ctx context.Context, _ peer.Caller, b ballot) (vote, error) { return r.vote(ctx, b) })
+	ballotMethod.Handle(s, func(ctx context.Context, _ peer.Caller, b ballot) (vote, error) { return r.vote(ctx, b), nil })
 }
 
 // Run compares the file with the store after each read by [File.Watch]. It returns when ctx is done.
@@ -86,7 +88,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	for r.file != nil {
 		select {
 		case <-r.file.polled:
-			r.reconcile(ctx)
+			r.Reconcile(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -94,22 +96,21 @@ func (r *Reconciler) Run(ctx context.Context) {
 }
 
 // Initialize allows this member, as the leader of a new cluster, to apply offers. The cluster must have its initial data by then.
-// Initialize offers this member's file, if it has one, and reports whether any offer has been applied, including root's password.
+// Initialize offers this member's file, if it has one, and reports whether the users match an offer, including root's password.
 // Authentication is then enabled.
 func (r *Reconciler) Initialize(ctx context.Context) bool {
 	r.mayInitialize.Store(true)
-	if r.file != nil {
-		r.reconcile(ctx)
-	}
-	return r.isInitialized.Load()
+	r.Reconcile(ctx)
+	current, _ := r.member.Access()
+	return current.Enabled && current.Revision == r.initializedAt.Load()
 }
 
 // Pending describes the parts of this member's file that the leader has declined to apply.
 func (r *Reconciler) Pending() []string { return *r.pending.Load() }
 
-// reconcile offers the file to the leader if it differs from the store.
-func (r *Reconciler) reconcile(ctx context.Context) {
-	if !acquire(ctx, r.offering) {
+// Reconcile offers the file to the leader if it differs from the store. It does nothing on a member without a file.
+func (r *Reconciler) Reconcile(ctx context.Context) {
+	if r.file == nil || !acquire(ctx, r.offering) {
 		return
 	}
 	defer func() { <-r.offering }()
@@ -126,7 +127,7 @@ func (r *Reconciler) reconcile(ctx context.Context) {
 		result, err = r.submit(ctx, o)
 	}
 
-	const cause = "is not in effect, because it differs from the files of most voters"
+	const cause = "is not in effect, because it differs from the files of a majority of the voters"
 	var pending []string
 	switch {
 	case result.Undecided:
@@ -158,7 +159,8 @@ func (r *Reconciler) newOffer(ctx context.Context, c *contents) (*offer, error) 
 		name := c.declaration.present.Users[i].Name
 		stored := current.User(name)
 		isRoot := name == access.RootName
-		// After a restart, checking thousands of passwords takes minutes. That is spread over many calls, so that it delays no change.
+		// After a restart, checking thousands of passwords takes minutes. That is spread over many calls, so that a file that
+		// changes meanwhile takes effect first.
 		canWait := p != nil && p.isFromStart && stored != nil && !isNew && !isRoot
 		if p == nil || canWait && time.Since(began) > pollInterval {
 			continue
@@ -236,7 +238,9 @@ func (r *Reconciler) decide(ctx context.Context, o offer) (result decision, _ er
 		changes = slices.Insert(changes, 0, "enabled authentication")
 	}
 
+	revision := current.Revision
 	if len(changes) > 0 {
+		revision++
 		// The quota is not checked, because a full store must still be able to revoke access. access.MaxBytes bounds the excess.
 		switch err := r.member.Replace(ctx, kernel.NewReplaceAccess(next)); {
 		case errors.Is(err, kernel.ErrLimit):
@@ -247,7 +251,7 @@ func (r *Reconciler) decide(ctx context.Context, o offer) (result decision, _ er
 		r.log.Infof("users file: %s", strings.Join(abbreviated(changes, "and %d more changes"), ", "))
 	}
 	if initializes {
-		r.isInitialized.Store(true)
+		r.initializedAt.Store(revision)
 	}
 	return result, nil
 }
