@@ -285,6 +285,9 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"restore.lineage=0badcafe,backup.location=none":            "requires a backup.location",
 		"restore.lineage=0badcafe,restore.at=10m":                  "the same moment",
 		"restore.at=2027-01-05T09:30:00Z":                          "restore.at requires restore.lineage",
+		"replicaCount=null":                                        "replicaCount",
+		"fullnameOverride=on":                                      "as a string",
+		"startFromSnapshot.location=s3://bucket/prod/etcd.db":      "would write to its source",
 		"replicaCount=2":                                           "replicaCount",
 		"fullnameOverride=Store":                                   "begins with a letter",
 		"settings.users-file=/keys/users":                          "settings.users-file is not allowed",
@@ -348,11 +351,13 @@ func TestChartRejectsInvalidUsers(t *testing.T) {
 		`"users": [{"name": "a", "absent": true, "roles": ["root"]}]`:                                            "can have only a name",
 		`"users": [{"name": "a", "noPassword": true, "roles": ["b"]}]`:                                           "does not declare",
 		`"users": [{"name": "a", "noPassword": true, "roles": ["b"]}], "roles": [{"name": "b", "absent": true}]`: "declares as absent",
-		permission(``):                                 "exactly one of key",
-		permission(`, "key": "a", "prefix": ""`):       "exactly one of key",
-		permission(`, "prefix": "a", "rangeEnd": "b"`): "requires a key",
-		permission(`, "v2Path": "app"`):                "v2Path",
-		permission(`, "key": "b", "rangeEnd": "a"`):    "must sort after key",
+		`"users": [{"name": "a", "noPassword": true}]`:                                                           "requires tls.clientCertAuth",
+		permission(`, "prefix": "<no value>"`):                                                                   "for a missing value",
+		permission(``):                                                                                           "exactly one of key",
+		permission(`, "key": "a", "prefix": ""`):                                                                 "exactly one of key",
+		permission(`, "prefix": "a", "rangeEnd": "b"`):                                                           "requires a key",
+		permission(`, "v2Path": "app"`):                                                                          "v2Path",
+		permission(`, "key": "b", "rangeEnd": "a"`):                                                              "must sort after key",
 	} {
 		assertRejected(t, want, "--set-json=auth={"+fields+"}")
 	}
@@ -527,7 +532,8 @@ func TestChartPrecedenceOfValues(t *testing.T) {
 		"tls.issuerRef.name=ca,tls.commonName=store.example,serviceAccount.create=true,serviceAccount.name=own": {
 			commonName: "store.example", account: "own", "ServiceAccount/metadata/name": "own",
 		},
-		"global.storageClass=-": {class: `""`},
+		"podSecurityContext.runAsUser=0": {"StatefulSet/" + podSpec + "securityContext/runAsUser": "null"},
+		"global.storageClass=-":          {class: `""`},
 		"onePerNode=false,affinity=null,commonLabels=null,podLabels=null,global=null": {
 			"StatefulSet/" + podSpec + "affinity":                                "null",
 			"StatefulSet/" + podSpec + "topologySpreadConstraints/0/topologyKey": "topology.kubernetes.io/zone",
@@ -540,9 +546,27 @@ func TestChartPrecedenceOfValues(t *testing.T) {
 	assertFields(t, render(t, "tls.issuerRef.name=ca", "--namespace="+strings.Repeat("n", 46)), map[string]string{commonName: "store-holdfast"})
 }
 
+func TestChartAliasesSelectOnlyTheirOwnPods(t *testing.T) {
+	umbrella := t.TempDir()
+	require.NoError(t, os.CopyFS(filepath.Join(umbrella, "charts/holdfast"), os.DirFS(chartDir)))
+	dependency := "{name: holdfast, version: '*', alias: %s}"
+	chart := fmt.Sprintf("apiVersion: v2\nname: shop\nversion: 1.0.0\ndependencies: ["+dependency+", "+dependency+"]", "first", "second")
+	require.NoError(t, os.WriteFile(filepath.Join(umbrella, "Chart.yaml"), []byte(chart), 0o600))
+	values := `{"image": {"repository": "holdfast"}, "backup": {"location": "none"}, "fullnameOverride": %q}`
+	output, err := exec.Command("helm", "template", "shop", umbrella,
+		"--set-json=first="+fmt.Sprintf(values, ""), "--set-json=second="+fmt.Sprintf(values, "other")).CombinedOutput()
+	require.NoError(t, err, "%s", output)
+
+	// The first is as the previous release has installed it.
+	for _, name := range []string{"holdfast", "second"} {
+		assert.Equal(t, 2, strings.Count(string(output),
+			`  selector: {"app.kubernetes.io/component":"member","app.kubernetes.io/instance":"shop","app.kubernetes.io/name":"`+name+`"}`), "the Services")
+	}
+}
+
 func TestChartRestartsNoMemberForScalingOrPermissions(t *testing.T) {
 	template := func(values, auth string) any {
-		return render(t, values, "--set-json=auth="+auth)["StatefulSet"][0].at("spec/template")
+		return render(t, values+",tls.clientCertAuth=true", "--set-json=auth="+auth)["StatefulSet"][0].at("spec/template")
 	}
 	assert.Equal(t,
 		template("replicaCount=1", `{"users": [{"name": "a", "existingSecret": "a"}, {"name": "b", "existingSecret": "b"}]}`),

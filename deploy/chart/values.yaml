@@ -6,11 +6,11 @@ global:
   imageRegistry: ""
   # Added to imagePullSecrets.
   imagePullSecrets: []
-  # The defaults for persistence.storageClass, in this order. They do not change an installed release.
+  # The defaults for persistence.storageClass, in this order. They do not change a release that Helm has installed.
   storageClass: ""
   defaultStorageClass: ""
 
-# Choose it before the installation. The volumes are named after it.
+# Choose it before the installation. The volumes are named after it. Each alias in an umbrella chart needs its own.
 fullnameOverride: ""
 # Labels for the pods and all objects, except for the volume claims and extraDeploy.
 commonLabels: {}
@@ -58,7 +58,7 @@ auth:
   #   existingSecretPasswordKey: password   # the default
   #   roles: [app]                          # from auth.roles, or "root"
   # - name: apiserver
-  #   noPassword: true                      # authenticates with a client certificate
+  #   noPassword: true                      # requires tls.clientCertAuth
   #   roles: [app]
   users: []
   # - name: app
@@ -168,7 +168,7 @@ tolerations: []
 priorityClassName: ""
 podLabels: {}
 podAnnotations: {}
-# On OpenShift, which assigns these IDs, set each to null.
+# On OpenShift, which assigns these IDs, set each to 0, which omits it.
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532

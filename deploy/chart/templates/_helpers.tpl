@@ -65,9 +65,14 @@
 {{- mulf (regexFind `^[0-9.]+` .) (get $units (regexFind `[A-Za-z]*$` .)) | int64 }}
 {{- end }}
 
-{{/* The labels that select all pods of the release, as JSON. Selectors are immutable, so no value may affect them. */}}
+{{/* The value of app.kubernetes.io/name. An umbrella chart can have several aliases of this chart if they have different names. */}}
+{{- define "holdfast.appName" -}}
+{{ ternary "holdfast" .Chart.Name (empty .Values.fullnameOverride) }}
+{{- end }}
+
+{{/* The labels that select all pods of the release, as JSON. Selectors are immutable, so no value that can change may affect them. */}}
 {{- define "holdfast.releaseSelector" -}}
-{{ dict "app.kubernetes.io/name" "holdfast" "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{ dict "app.kubernetes.io/name" (include "holdfast.appName" .) "app.kubernetes.io/instance" .Release.Name | toJson }}
 {{- end }}
 
 {{/* The labels that select the members, but not the pods of the Jobs, as JSON. */}}

@@ -54,4 +54,12 @@
       {{- fail (printf "auth.users: %q has the role %q, which auth.roles does not declare, or declares as absent" $user.name .) }}
     {{- end }}
   {{- end }}
+  {{- if and .noPassword (not $.Values.tls.clientCertAuth) }}
+    {{- fail (printf "auth.users: %q has noPassword, which requires tls.clientCertAuth" .name) }}
+  {{- end }}
+{{- end }}
+
+{{- /* Helm deletes this text from its output, which could turn a prefix into one that covers all keys. */}}
+{{- if contains (toJson "<no value>" | trimAll `"`) (toJson $auth) }}
+  {{- fail "auth contains the text that a template prints for a missing value; check the tool that generates your values" }}
 {{- end }}

@@ -4,6 +4,9 @@
 {{- if not (regexMatch `^[a-z]([a-z0-9-]{0,42}[a-z0-9])?$` $name) }}
   {{- fail (printf "%q cannot be the name of the Services and Jobs; use a release name or a fullnameOverride that begins with a letter, and has at most 35 lowercase letters, digits and hyphens" $name) }}
 {{- end }}
+{{- if not (kindIs "string" (printf "name: %s" $name | fromYaml).name) }}
+  {{- fail (printf "YAML does not read %q as a string; choose another fullnameOverride" $name) }}
+{{- end }}
 {{- if not .Values.image.repository }}
   {{- fail "image.repository is required; build the image and push it to your registry (see docs/guides/helm.md)" }}
 {{- end }}
@@ -93,8 +96,12 @@
 {{- if and $backup.at (not (regexMatch `^([1-9][0-9]*|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9.]+(Z|[+-][0-9]{2}:[0-9]{2}))$` $backup.at)) }}
   {{- fail "startFromBackup.at must be a revision, or a time with a time zone such as 2027-01-05T09:30:00Z" }}
 {{- end }}
-{{- if and $backup.location (hasPrefix (printf "%s/" (clean $backup.location)) (printf "%s/" (clean .Values.backup.location))) }}
-  {{- fail "backup.location must be outside startFromBackup.location, or this cluster would write to its source; to restore this cluster's own backup, see docs/guides/helm.md#restoring-from-the-backup" }}
+{{- with $snapshot.location | default $backup.location }}
+  {{- $source := printf "%s/" (clean .) }}
+  {{- $own := printf "%s/" (clean $.Values.backup.location) }}
+  {{- if or (hasPrefix $source $own) (hasPrefix $own $source) }}
+    {{- fail (printf "backup.location overlaps with %s, so this cluster would write to its source; choose another path, or to restore this cluster's own backup, see docs/guides/helm.md#restoring-from-the-backup" .) }}
+  {{- end }}
 {{- end }}
 
 {{- if and .Values.restore.lineage .Values.recoverFrom }}
@@ -131,9 +138,13 @@
 {{- end }}
 
 {{- /* The remaining checks read the cluster, so "helm template" skips them. */}}
-{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "replicaCount" "0" | int }}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace $name }}
+{{- $installed := dig "data" "replicaCount" "0" $config | int }}
+{{- if and (eq $installed 1) (gt (int .Values.replicaCount) 1) .Values.auth.enabled (not (dig "data" "users.yaml" "" $config)) }}
+  {{- fail "new members do not join a single member without authentication; first set auth.enabled and run \"holdfast auth enable\", and then raise replicaCount (see docs/guides/helm.md#scaling)" }}
+{{- end }}
 {{- if and (gt $installed 1) (eq (int .Values.replicaCount) 1) }}
-  {{- fail (printf "1 of %d members is not a quorum, so a cluster cannot shrink to one member; install another release with startFromSnapshot or startFromBackup (see docs/guides/helm.md#scaling)" $installed) }}
+  {{- fail (printf "1 of %d members is not a quorum, so a cluster cannot shrink to one member; if the other pods have never joined, use \"helm rollback\", and otherwise install another release with startFromSnapshot or startFromBackup (see docs/guides/helm.md#scaling)" $installed) }}
 {{- end }}
 {{- if ge $installed (mul 2 .Values.replicaCount) }}
   {{- fail (printf "%d of %d members are not a quorum; lower replicaCount by two, and remove the stopped members before you lower it again (see docs/guides/helm.md#scaling)" (int .Values.replicaCount) $installed) }}
@@ -153,7 +164,7 @@
 {{- /* Helm does not delete the Jobs of a failed upgrade, and a failed Job leaves the volumes in different states. */}}
 {{- range lookup "batch/v1" "Job" .Release.Namespace "" | dig "items" list }}
   {{- $labels := .metadata.labels | default dict }}
-  {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") "holdfast") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
+  {{- $isOwn := and (eq (get $labels "app.kubernetes.io/name") (include "holdfast.appName" $)) (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) }}
   {{- if and $isOwn (not (dig "status" "succeeded" 0 .)) }}
     {{- fail (printf "the Job %s has not completed; wait for it, or read docs/guides/helm.md#failed-jobs before you delete the Jobs" .metadata.name) }}
   {{- end }}

@@ -1,4 +1,5 @@
 # Every kind of user and permission, and text that could be mistaken for YAML, a template or a variable.
+tls: {clientCertAuth: true}
 auth:
   users:
     - {name: app, existingSecret: app-store, roles: [app]}

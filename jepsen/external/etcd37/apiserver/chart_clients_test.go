@@ -105,6 +105,7 @@ func (r *release) whileWriting(name string, step func()) {
 	writer.Wait()
 	require.NoError(r.t, write(r.t.Context()))
 	r.requireWrites()
+	assert.Greater(r.t, acknowledged, failed, "the cluster did not keep serving")
 	r.t.Logf("%s: %v, %d writes acknowledged and none lost, %d failed", name, time.Since(began).Round(time.Second), acknowledged, failed)
 }
 

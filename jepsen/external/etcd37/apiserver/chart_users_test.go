@@ -77,6 +77,7 @@ func TestChartSwitchesAuthentication(t *testing.T) {
 		setEnabled("false")
 		awaitOutput(t, "", "sh", "-c", anonymous)
 
+		assert.Contains(t, r.shell("! "+r.helmLine("replicaCount=3")), "do not join a single member without authentication")
 		setEnabled("true")
 		awaitOutput(t, "root", "kubectl", "exec", "holdfast-0", "--", "holdfast", "user", "list")
 		awaitOutput(t, "", "sh", "-c", anonymous)
