@@ -146,7 +146,7 @@ func (f *File) read(previous *contents) *contents {
 		}
 		text, err := f.readPassword(user.Name, c.passwordFiles[user.Name])
 		if err != nil {
-			c.problems = append(c.problems, fmt.Sprintf("%v; the user keeps any stored password", err))
+			c.problems = append(c.problems, fmt.Sprintf("%v; until the file is usable, the user is not created, or keeps the stored password", err))
 			continue
 		}
 		if c.passwords[i] = known[user.Name]; c.passwords[i] == nil || c.passwords[i].text != text {
