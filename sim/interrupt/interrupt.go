@@ -26,7 +26,7 @@ func Folders() []string {
 	return []string{
 		"node/internal/replica", "internal/logs", "node/internal/watch", "httpd/etcdv3", "node/internal/members", "node/health",
 		"node/internal/forward", "node/internal/guard", "node/internal/metric", "node/internal/timing",
-		"node/internal/cluster", "node/internal/datadir", "node/internal/formation",
+		"node/internal/cluster", "node/internal/datadir", "node/internal/declared", "node/internal/formation",
 		"node/backup/tables", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "internal/fair", "transport/latency", "transport/link", "transport/peer", "transport/raftrpc",
 		"httpd", "httpd/agent", "httpd/etcdv2",
