@@ -158,7 +158,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	log.Infof("restore: restored the store from archive %s (%d bytes) in %v",
 		meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
 
-	// The caller's next request will have the declared password, not the one in the archive.
+	// The caller's next request has the declared password, not the archive's. If this attempt fails, the next poll repeats it.
 	ctx, cancel := context.WithTimeout(ctx, m.replica.RequestTimeout())
 	defer cancel()
 	m.replica.Users().Reconcile(ctx)

@@ -73,7 +73,7 @@ func TestUsersFileOfMajorityApplies(t *testing.T) {
 
 		declare(t, leader, "users", onlyRoot+"- {name: app, absent: true}")
 		assert.EqualValues(t, 1, stored().Revision, "only the leader removes the user")
-		assert.Contains(t, strings.Join(followers[0].Health().Causes, "\n"), "is not in effect, because it differs")
+		assert.Contains(t, strings.Join(followers[0].Health().Causes, "\n"), "is not in effect, because a majority")
 
 		// Each password has its own majority, which need not include the leader.
 		declare(t, leader, "users", rootAndApp, "app", "a2")

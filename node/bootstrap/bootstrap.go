@@ -220,6 +220,9 @@ func (b *Bootstrap) conflict(state State) ConflictError {
 func (b *Bootstrap) checkFlags(action string) error {
 	switch {
 	case action == JoinCluster:
+	case b.manager.Config().LoadInitialData != nil:
+		return ConflictError("this server has --initial-snapshot or --initial-backup, whose users and data would replace those of the request; " +
+			"start the servers with --bootstrap-expect instead")
 	case b.manager.Config().ExpectsAuth():
 		return ConflictError("this server has " + b.manager.Config().AuthFlag() + ", so an unauthenticated request cannot choose the " +
 			"administrator of its cluster; restart it without that flag, or create the cluster with --bootstrap-expect")

@@ -127,7 +127,7 @@ func (r *Reconciler) Reconcile(ctx context.Context) {
 		result, err = r.submit(ctx, o)
 	}
 
-	const cause = "is not in effect, because it differs from the files of a majority of the voters"
+	const cause = "is not in effect, because a majority of the voters have other content or do not respond"
 	var pending []string
 	switch {
 	case result.Undecided:
